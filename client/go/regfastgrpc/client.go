@@ -26,7 +26,7 @@ import (
 const Name = "regfast"
 
 // The retries span two seconds, since clients and members may learn of a change a second apart. Usually that
-// takes milliseconds, so the first two come within 0.1 seconds.
+// takes milliseconds, so the first two come within 0.1 seconds. A repeatGuard limits them.
 const serviceConfig = `{
 	"loadBalancingConfig": [{"regfast": {}}],
 	"methodConfig": [{"name": [{}], "retryPolicy": {
@@ -46,8 +46,10 @@ const serviceConfig = `{
 // only drains, leaves or loses the key may finish. On Linux, a connection also ends if the member's host
 // acknowledges nothing for 30 seconds, unless [grpc.WithKeepaliveParams] sets another limit.
 //
-// A call that fails with UNAVAILABLE is retried four times, and may so run twice if a connection breaks.
-// For other rules, use [grpc.WithDisableServiceConfig] and a default config with the policy [Name].
+// A unary call runs its handler at most once. It is repeated up to four times, but only if it was not sent or a
+// member has refused it; see [Refuse]. A stream is repeated after any UNAVAILABLE that comes before the response's
+// headers. A stream that no generated protobuf code declares is treated as a unary call. For other rules, use
+// [grpc.WithDisableServiceConfig] and a default config with the policy [Name].
 func WithResolver(client *regfast.Client) grpc.DialOption {
 	return grpc.WithResolvers(&resolverBuilder{client: client})
 }
@@ -62,7 +64,7 @@ type resolverBuilder struct {
 
 func (*resolverBuilder) Scheme() string { return Name }
 
-func (b *resolverBuilder) Build(target resolver.Target, cc resolver.ClientConn, _ resolver.BuildOptions) (resolver.Resolver, error) {
+func (b *resolverBuilder) Build(target resolver.Target, cc resolver.ClientConn, options resolver.BuildOptions) (resolver.Resolver, error) {
 	if target.URL.Host != "" {
 		return nil, fmt.Errorf("regfast: target %q: expected regfast:///GROUP, with three slashes", &target.URL)
 	}
@@ -70,13 +72,17 @@ func (b *resolverBuilder) Build(target resolver.Target, cc resolver.ClientConn, 
 	if err != nil {
 		return nil, err
 	}
+	g := group{watch: watch}
+	if !options.DisableServiceConfig {
+		g.repeats = new(repeatGuard)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &groupResolver{cancel: cancel}
 	r.running.Go(func() {
 		defer watch.Close()
 		stored, _ := b.lastCopies.Load(target.Endpoint())
-		last, _ := stored.(*regfast.Snapshot)
-		follow(ctx, watch, last, cc)
+		g.lastCopy, _ = stored.(*regfast.Snapshot)
+		follow(ctx, g, cc)
 		if s := watch.Snapshot(); s != nil {
 			b.lastCopies.Store(target.Endpoint(), s)
 		}
@@ -105,13 +111,16 @@ type group struct {
 	watch *regfast.Watch
 	// lastCopy is used until the watch has a copy. It may be nil.
 	lastCopy *regfast.Snapshot
+	// repeats is nil if the channel has the user's own retry policy.
+	repeats *repeatGuard
 }
 
 type groupKey struct{}
 
 // follow notifies the balancer of each change.
-func follow(ctx context.Context, watch *regfast.Watch, lastCopy *regfast.Snapshot, cc resolver.ClientConn) {
-	if lastCopy != nil {
+func follow(ctx context.Context, g group, cc resolver.ClientConn) {
+	watch := g.watch
+	if g.lastCopy != nil {
 		limited, cancel := context.WithTimeout(ctx, resumeTimeout)
 		_, _ = watch.Next(limited, nil)
 		cancel()
@@ -120,9 +129,9 @@ func follow(ctx context.Context, watch *regfast.Watch, lastCopy *regfast.Snapsho
 	for ctx.Err() == nil {
 		changed := watch.Changed()
 		if watch.Snapshot() != nil || errors.Is(watch.Err(), regfast.ErrClosed) {
-			lastCopy = nil
+			g.lastCopy = nil
 		}
-		state := resolver.State{ServiceConfig: config, Attributes: attributes.New(groupKey{}, group{watch, lastCopy})}
+		state := resolver.State{ServiceConfig: config, Attributes: attributes.New(groupKey{}, g)}
 		// The balancer accepts every state.
 		_ = cc.UpdateState(state)
 		select {

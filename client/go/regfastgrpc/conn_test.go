@@ -75,7 +75,8 @@ func TestCallsAndStreamsEndWhenTheirMemberFails(t *testing.T) {
 	cluster.Fail("dead")
 	_, err := stream.Recv()
 	wantStatus(t, err, codes.Unavailable, "the member has failed")
-	Check(<-served)
+	wantStatus(t, <-served, codes.Unavailable, "the member has failed")
+	Must(call(ctx, conn, "key"))
 }
 
 func TestStreamOutlivesAGracefulLeave(t *testing.T) {
@@ -140,8 +141,10 @@ func TestSilentConnectionIsReplaced(t *testing.T) {
 	quiet := openStream(ctx, dial(t, client))
 	time.Sleep(time.Second) // the server would retransmit what is not acknowledged yet
 	a.listener.DropAccepted()
+	_, err := call(ctx, busy, "key")
+	wantStatus(t, err, codes.Unavailable, "timed out")
 	Must(call(ctx, busy, "key"))
-	_, err := quiet.Recv()
+	_, err = quiet.Recv()
 	wantStatus(t, err, codes.Unavailable, "timed out")
 }
 

@@ -177,6 +177,7 @@ func TestRestartedOwnerIsReachedWithoutBackoff(t *testing.T) {
 	conn.Connect()
 	Until(t, "the channel is ready", func() bool { return conn.GetState() == connectivity.Ready })
 	a.server.Stop()
+	Until(t, "the channel has lost its connection", func() bool { return conn.GetState() != connectivity.Ready })
 	_, err := call(ctx, conn, "key")
 	wantStatus(t, err, codes.Unavailable, `"a" is unreachable`)
 	gate.Lock()

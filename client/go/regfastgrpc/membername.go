@@ -11,7 +11,19 @@ import (
 	"regfast"
 )
 
-// checkName refuses a call that is meant for another member. It returns a context without the member's name,
+// calledNameKey keeps the name that checkName has removed from the metadata.
+type calledNameKey struct{}
+
+// calledName returns the name of the member that the client has chosen, or "".
+func calledName(ctx context.Context) string {
+	if names := metadata.ValueFromIncomingContext(ctx, regfast.MemberHeader); len(names) > 0 {
+		return names[len(names)-1]
+	}
+	name, _ := ctx.Value(calledNameKey{}).(string)
+	return name
+}
+
+// checkName refuses a call that is meant for another member. It returns a context whose metadata lacks the name,
 // because a handler may pass its metadata on to another service.
 func checkName(ctx context.Context, member *regfast.Registration) (context.Context, error) {
 	md, _ := metadata.FromIncomingContext(ctx)
@@ -20,10 +32,10 @@ func checkName(ctx context.Context, member *regfast.Registration) (context.Conte
 		return ctx, nil
 	}
 	if err := member.CheckName(names); err != nil {
-		return nil, refusal(err)
+		return nil, Refuse(ctx, err)
 	}
 	md.Delete(regfast.MemberHeader)
-	return metadata.NewIncomingContext(ctx, md), nil
+	return metadata.NewIncomingContext(context.WithValue(ctx, calledNameKey{}, names[len(names)-1]), md), nil
 }
 
 // A checkedStream has the context that checkName has returned.

@@ -15,6 +15,7 @@ KEYS = [f"key-{number}" for number in range(30)]
 ANY_PORT = "127.0.0.1:0"
 DRIVER = "regfast.grpc.programs.ChannelDriver"
 OLDEST_GRPC = "1.70.0"
+REFUSED = "UNAVAILABLE: the member refuses the call: refused"
 
 
 @pytest.fixture
@@ -75,15 +76,15 @@ def check_routing_and_retries(driver, registry):
         driver.reaches("READY", "state")
         for refusals, command, expected in (
             (2, ("call", "text", key), "a"),
-            (1, ("call", "once", key), "UNAVAILABLE: refused"),
+            (1, ("call", "once", key), REFUSED),
             (2, ("upload", key, 100, 1000), "a 100"),
-            (1, ("upload", key, 300, 1000), "UNAVAILABLE: refused"),
+            (1, ("upload", key, 300, 1000), REFUSED),
         ):  # too large to be repeated
             driver.do("refuse", "a", refusals)
             assert (driver.ask(*command), driver.ask("refusals", "a")) == (expected, "0")
     assert driver.ask("call", "strict", "executed") == "UNAVAILABLE: 1"  # a negative pushback forbids a second attempt
     driver.do("refuse", "a", 1000)
-    assert (driver.ask("call", "text", key), driver.ask("refusals", "a")) == ("UNAVAILABLE: refused", "995")
+    assert (driver.ask("call", "text", key), driver.ask("refusals", "a")) == (REFUSED, "995")
     assert driver.ask("call", "deadline", key).startswith("DEADLINE_EXCEEDED")
 
     driver.do("dial", "regfast:///web", "hasty")  # the user's service config applies
@@ -192,10 +193,10 @@ def test_a_frozen_member_loses_its_calls_and_a_killed_one_returns(cluster, start
     caller.do("hold", "stream", key)
     assert caller.ask("next", "stream") == "b"
     with other.paused():
-        caller.do("begin", "repeated", "text", key)
-        caller.do("begin", "single", "once", key)
-        assert caller.ask("next", "repeated") == "a"
-        for name in "single", "stream":
+        caller.do("begin", "unary", "text", key)
+        caller.do("hold", "unanswered", key)
+        assert caller.ask("next", "unanswered") == "a"
+        for name in "unary", "stream":
             assert caller.ask("next", name) == f"UNAVAILABLE: regfast: member 'b' of 'web' at {addr} has failed"
     caller.reaches("b", "call", "text", key)
 

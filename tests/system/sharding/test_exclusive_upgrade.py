@@ -20,6 +20,7 @@ from harness.counters import (
     SECRET,
     Counters,
     assert_each_write_counts,
+    assert_no_failure,
     language_id,
     status,
 )
@@ -92,6 +93,48 @@ def test_an_upgrade_and_a_downgrade(new_group, commands, tmp_path, languages, en
     new = {language: commands[language] for language in languages}
     counters = new_group(languages=languages, LIMIT=None, **env)
     upgrade_and_downgrade(counters, len(languages), old, new, commands["go"], order)
+
+
+@pytest.mark.parametrize("is_exclusive", [True, False], ids=["exclusive", "shared"])
+@pytest.mark.parametrize("release", ["old", "new"], ids=["old_client", "new_client"])
+@pytest.mark.parametrize("language", ["go", "java"], ids=language_id)
+def test_grpc_calls_follow_planned_moves_beside_0_7_0(new_group, commands, tmp_path, language, release, is_exclusive):
+    """Members of 0.7.0 are restarted, and then upgraded."""
+    languages = ["go", "java"]
+    releases = {"old": {name: old_command(name, tmp_path, "0.7.0") for name in languages}, "new": commands}
+    counters = new_group(languages=languages, LIMIT=None, GRPC=1, NOT_EXCLUSIVE=None if is_exclusive else 1)
+    counters.commands = releases["old"] | {"client": releases[release][language]}
+    members = counters.start("member-0", "member-1")
+    counters.send(language="client")
+    for members_release in releases.values():
+        counters.commands = members_release
+        restart_in_turn(counters, members, "stop_first")
+    (assert_each_write_counts if is_exclusive else assert_no_failure)(counters.finish())
+
+
+@pytest.mark.parametrize("is_exclusive", [True, False], ids=["exclusive", "shared"])
+@pytest.mark.parametrize("language", ["go", "java"], ids=language_id)
+def test_the_grpc_refusals_of_0_7_0_are_repeated(new_group, commands, tmp_path, language, is_exclusive):
+    """The clients' registry gives the keys to a member that does not own them, or to a dead one at its address."""
+    env = {"GRPC": 1, "NOT_EXCLUSIVE": None if is_exclusive else 1}
+    own, other = new_group(languages=[language], **env), new_group(**env)
+    own.commands = {language: old_command(language, tmp_path, "0.7.0")}
+    member, _ = own.start("alive", "owner")
+    for name in "alive", "dead":
+        other.registries[0].put(GROUP, name, member.addr)
+
+    def failures(client):
+        return [request for request in other.requests(client) if request.member == "error"]
+
+    def has_both_refusals(client):
+        return {"names another member" in request.count for request in failures(client)} == {True, False}
+
+    for name in "go", "java":
+        client = own.cluster.start(*commands[name], other.seeds, name="client", env=other.env)
+        until(lambda: has_both_refusals(client), "calls have failed")
+        client.kill()
+        # The pauses between five attempts add up to at least 1.9 seconds.
+        assert [request for request in failures(client) if request.end - request.start < 1.9] == []
 
 
 def test_a_rolling_restart_adds_and_removes_the_saving_module(new_group, commands, tmp_path):

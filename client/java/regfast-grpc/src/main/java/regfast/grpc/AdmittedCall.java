@@ -26,6 +26,7 @@ final class AdmittedCall<Q, R> extends SimpleForwardingServerCall<Q, R> {
             Metadata.Key.of("grpc-retry-pushback-ms", Metadata.ASCII_STRING_MARSHALLER);
 
     private final Context.CancellableContext context;
+    private final String calledName;
     private final boolean isStream;
     private final boolean isExclusive;
     private final Duration limit;
@@ -48,10 +49,12 @@ final class AdmittedCall<Q, R> extends SimpleForwardingServerCall<Q, R> {
     AdmittedCall(
             ServerCall<Q, R> call,
             Context.CancellableContext context,
+            String calledName,
             boolean isStream,
             Registration member) {
         super(call);
         this.context = context;
+        this.calledName = calledName;
         this.isStream = isStream;
         this.isExclusive = member.isExclusive();
         this.limit = member.service().handoverTimeout();
@@ -126,13 +129,10 @@ final class AdmittedCall<Q, R> extends SimpleForwardingServerCall<Q, R> {
             if (isClosed) {
                 return;
             }
-            Status kind =
-                    reason.code() == RegfastException.Code.INVALID
-                            ? Status.INVALID_ARGUMENT
-                            : Status.UNAVAILABLE;
-            Status status = kind.withDescription(reason.getMessage());
-            abortion = status.asRuntimeException();
-            closeCall(status, new Metadata());
+            StatusRuntimeException refusal = Refusals.of(calledName, reason);
+            // A handler may catch this exception and pass it on, so it has no trailers.
+            abortion = refusal.getStatus().asRuntimeException();
+            closeCall(refusal.getStatus(), refusal.getTrailers());
         }
         context.cancel(reason);
         end(handler::onCancel);
@@ -227,6 +227,9 @@ final class AdmittedCall<Q, R> extends SimpleForwardingServerCall<Q, R> {
     @Override
     public synchronized void close(Status status, Metadata trailers) {
         if (abortion == null) {
+            if (!status.isOk()) {
+                Refusals.markExecuted(trailers);
+            }
             closeCall(status, trailers);
             releaseIfAnswered();
         }

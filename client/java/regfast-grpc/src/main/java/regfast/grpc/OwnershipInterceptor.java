@@ -8,7 +8,8 @@ import io.grpc.MethodDescriptor;
 import io.grpc.ServerCall;
 import io.grpc.ServerCallHandler;
 import io.grpc.ServerInterceptor;
-import io.grpc.Status;
+import io.grpc.StatusRuntimeException;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
@@ -25,7 +26,7 @@ import regfast.Registration;
  * unreachable, it goes by the last copy of the group. A token needs the grant {@code read}.
  *
  * <p>It also refuses a call with another {@link MemberName}, and hides that header from the
- * handler.
+ * handler. A handler that checks keys itself ends its call with a {@link #refusal}.
  *
  * <p>The key of a stream is that of its first message that has one. When the member loses that key,
  * the stream ends with UNAVAILABLE, and its handler sees a cancellation.
@@ -106,6 +107,18 @@ public final class OwnershipInterceptor implements ServerInterceptor {
         return Optional.ofNullable(CALL.get()).map(AdmittedCall::admission);
     }
 
+    /**
+     * Returns the error with which a handler refuses its call, so that the client repeats it at the
+     * key's owner. Pass it to {@code onError}. The call must have had no effect. The status is
+     * UNAVAILABLE. For a reason with the code {@code INVALID} it is INVALID_ARGUMENT, and the call
+     * is not repeated.
+     *
+     * @param reason is usually an exception of {@link Registration#acquire}
+     */
+    public static StatusRuntimeException refusal(Registration member, RegfastException reason) {
+        return Refusals.of(MemberName.of(member), reason);
+    }
+
     @Override
     public <Q, R> ServerCall.Listener<Q> interceptCall(
             ServerCall<Q, R> call, Metadata headers, ServerCallHandler<Q, R> next) {
@@ -113,17 +126,21 @@ public final class OwnershipInterceptor implements ServerInterceptor {
         if (HandoverService.METHOD.getFullMethodName().equals(method.getFullMethodName())) {
             return next.startCall(call, headers);
         }
-        if (!MemberName.isAccepted(headers.get(NameSender.HEADER), ownName)) {
+        String name = Objects.requireNonNullElse(headers.get(NameSender.HEADER), ownName);
+        if (!MemberName.isAccepted(name, ownName)) {
             String text =
-                    "regfast: the header regfast-member names another member, which may have had this address";
-            call.close(Status.UNAVAILABLE.withDescription(text), new Metadata());
+                    "the header regfast-member names another member, which may have had this address";
+            StatusRuntimeException refusal =
+                    Refusals.of(
+                            name, new RegfastException(RegfastException.Code.MISDIRECTED, text));
+            call.close(refusal.getStatus(), refusal.getTrailers());
             return new ServerCall.Listener<>() {};
         }
         // The handler may pass its headers on to another service.
         headers.discardAll(NameSender.HEADER);
         boolean isStream = method.getType() != MethodDescriptor.MethodType.UNARY;
         Context.CancellableContext context = Context.current().withCancellation();
-        AdmittedCall<Q, R> admitted = new AdmittedCall<>(call, context, isStream, member);
+        AdmittedCall<Q, R> admitted = new AdmittedCall<>(call, context, name, isStream, member);
         return admitted.listen(
                 Contexts.interceptCall(context.withValue(CALL, admitted), admitted, headers, next),
                 request -> admit(keyFunction.keyOf(headers, request), isStream));

@@ -32,11 +32,12 @@ import regfast.MatchOptions;
  * <p>When a member is listed as failed, its calls and streams end with {@code UNAVAILABLE}. Those
  * at a member that only drains, leaves or loses the key may finish.
  *
- * <p>A call that ends with {@code UNAVAILABLE} before any response headers is repeated: at once if
- * its key has moved, and otherwise after pauses that add up to 2.4 seconds. It may so run twice if
- * a connection breaks; see {@link #MAX_ATTEMPTS}. A stream is repeated only while it has sent less
- * than 256 KiB. As with gRPC's own retries, do not change a message after sending it. A call is not
- * repeated if an exclusive member has executed it: see {@link OwnershipInterceptor}.
+ * <p>A unary call runs its handler at most once, unless the channel's service config has a retry
+ * policy. It is repeated only if it was not sent or a member has {@linkplain OwnershipInterceptor
+ * refused} it: at once if its key has moved, and otherwise after pauses that add up to 2.4 seconds.
+ * A stream is repeated after any {@code UNAVAILABLE} that comes before the response's headers,
+ * while it has sent less than 256 KiB. As with gRPC's own retries, do not change a message after
+ * sending it.
  */
 public final class RegfastChannels {
     /** The scheme of a target, and the name of the load balancing policy. */
@@ -67,8 +68,8 @@ public final class RegfastChannels {
             CallOptions.Key.createWithDefault("regfast.matchOptions", MatchOptions.NONE);
 
     /**
-     * How often a call may be attempted, by default 5 times. Use 1 for a call that must not run
-     * twice. A retry policy in the channel's service config applies to each attempt.
+     * How often a call may be attempted, by default 5 times. A retry policy in the channel's
+     * service config applies to each attempt.
      */
     public static final CallOptions.Key<Integer> MAX_ATTEMPTS =
             CallOptions.Key.createWithDefault("regfast.maxAttempts", 5);

@@ -20,8 +20,9 @@ import java.util.function.Consumer;
 import regfast.RegfastException;
 
 /**
- * Repeats a call that was refused or interrupted. gRPC's own retries cannot do this: they need the
- * service config, which belongs to the user, and cannot leave a connection to a dead host.
+ * Repeats a call that was refused or not sent, and a stream that was interrupted. gRPC's own
+ * retries cannot do this: they need the service config, which belongs to the user, test only the
+ * status code, and cannot leave a connection to a dead host.
  *
  * <p>Each attempt replays what the caller has done so far. With a direct executor, the listener may
  * reenter this call from within any operation.
@@ -197,9 +198,7 @@ final class RetryingCall<Q, R> extends ClientCall<Q, R> {
             route.end();
             Status status = explain(closeStatus);
             try {
-                // A server marks a call that it has executed with a negative pushback.
-                boolean isExecuted = "-1".equals(trailers.get(AdmittedCall.PUSHBACK));
-                if (status.getCode() == Status.Code.UNAVAILABLE && !isExecuted && retry()) {
+                if (mayRepeat(status, trailers) && retry()) {
                     return;
                 }
             } catch (RuntimeException e) { // from an interceptor
@@ -208,8 +207,19 @@ final class RetryingCall<Q, R> extends ClientCall<Q, R> {
             }
             // An attempt that an interceptor has broken may still end later.
             if (!isClosed.getAndSet(true)) {
-                listener.onClose(status, trailers);
+                listener.onClose(Refusals.unmark(status, trailers), trailers);
             }
+        }
+
+        private boolean mayRepeat(Status status, Metadata trailers) {
+            // An exclusive member marks a call that it has executed with a negative pushback.
+            if (status.getCode() != Status.Code.UNAVAILABLE
+                    || "-1".equals(trailers.get(AdmittedCall.PUSHBACK))) {
+                return false;
+            }
+            return method.getType() != MethodDescriptor.MethodType.UNARY
+                    || !route.wasSent()
+                    || Refusals.isRefusal(route.backend().name(), status, trailers);
         }
 
         private Status explain(Status status) {

@@ -27,6 +27,7 @@ final class Route {
     private volatile boolean isPauseOver;
     private boolean hasTimer;
     private boolean wasPicked;
+    private boolean wasSent;
     private boolean hasEnded;
     private Backend backend;
     private Subscription failure;
@@ -68,6 +69,7 @@ final class Route {
     synchronized void choose(Backend chosen, Watch watch) {
         unsubscribe();
         wasPicked = true;
+        wasSent = watch != null;
         backend = chosen;
         if (watch != null && !hasEnded) {
             Member member = chosen.member();
@@ -78,6 +80,14 @@ final class Route {
     /** Returns false if the channel itself has refused the attempt, as after its shutdown. */
     synchronized boolean wasPicked() {
         return wasPicked;
+    }
+
+    /**
+     * Returns whether the latest pick has found a connection. gRPC picks again by itself if it
+     * knows that the server has not processed the attempt.
+     */
+    synchronized boolean wasSent() {
+        return wasSent;
     }
 
     synchronized Backend backend() {

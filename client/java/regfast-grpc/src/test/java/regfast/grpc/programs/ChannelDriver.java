@@ -41,6 +41,19 @@ import regfast.grpc.RegfastChannels;
  * registries. It answers each line of its input with one line. With RF_CERT and RF_KEY it uses TLS.
  */
 public final class ChannelDriver {
+    private static final Map<String, ?> RETRY_POLICY =
+            Map.of(
+                    "retryableStatusCodes",
+                    List.of("UNAVAILABLE"),
+                    "maxAttempts",
+                    3.0,
+                    "initialBackoff",
+                    "0.01s",
+                    "backoffMultiplier",
+                    1.0,
+                    "maxBackoff",
+                    "0.01s");
+
     private final Client client;
     private final Map<String, EchoMember> members = new HashMap<>();
     private final Map<String, BlockingQueue<String>> pending = new HashMap<>();
@@ -87,11 +100,13 @@ public final class ChannelDriver {
 
     private String ask(String[] words) throws InterruptedException {
         return switch (words[0]) {
-            case "call" -> call(words[1], words[2]);
+            case "call" ->
+                    call(words[1], String.join(" ", List.of(words).subList(2, words.length)));
             case "upload" ->
                     upload(words[1], Integer.parseInt(words[2]), Integer.parseInt(words[3]));
             case "next" -> pending.get(words[1]).take();
             case "refusals" -> members.get(words[1]).refusals.toString();
+            case "runs" -> members.get(words[1]).runs.toString();
             case "state" -> channel.getState(true).name();
             case "calls" -> calls.toString();
             case "failures" -> stopLoad();
@@ -112,22 +127,19 @@ public final class ChannelDriver {
         switch (variant) {
             case "direct" -> builder.directExecutor();
             case "round_robin" -> builder.defaultLoadBalancingPolicy(variant);
-            case "hasty" ->
-                    builder.defaultServiceConfig(
-                            Map.of(
-                                    "methodConfig",
-                                    List.of(
-                                            Map.of(
-                                                    "name",
-                                                    List.of(Map.of()),
-                                                    "timeout",
-                                                    "0.000001s"))));
+            case "hasty" -> builder.defaultServiceConfig(forAllMethods("timeout", "0.000001s"));
+            case "retrying" ->
+                    builder.defaultServiceConfig(forAllMethods("retryPolicy", RETRY_POLICY));
             default -> {}
         }
         if (channel != null) {
             channel.shutdownNow();
         }
         channel = builder.build();
+    }
+
+    private static Map<String, ?> forAllMethods(String setting, Object value) {
+        return Map.of("methodConfig", List.of(Map.of("name", List.of(Map.of()), setting, value)));
     }
 
     private static CallOptions withKey(String key) {
