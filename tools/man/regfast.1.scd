@@ -450,7 +450,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 	after every drain. Default: the signal that was received.
 
 *-grace* DURATION
-	Time that the program gets to exit before it is killed. Default: 5s.
+	Time that the program gets to exit before it is killed. Default: no limit after a signal to stop, and otherwise 5s.
 
 ## Options of doctor
 

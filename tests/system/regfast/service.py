@@ -9,6 +9,7 @@ import os
 import signal
 import socket
 import sys
+import time
 
 habits = sys.argv[2:]
 status = 200
@@ -25,6 +26,9 @@ def switch(*_):
 
 def end(*_):
     say("asked to end")
+    if "saves" in habits:
+        time.sleep(6)
+        say("saved")
     if "stubborn" not in habits:
         os._exit(7)
 

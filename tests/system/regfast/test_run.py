@@ -67,7 +67,7 @@ class TestServices:
     def service(self, *habits):
         return [sys.executable, "-S", Path(__file__).with_name("service.py"), str(self.port), *habits]
 
-    def start(self, program, *options, **more):
+    def start(self, program, *options, grace=FOR_EVER, **more):
         defaults = (
             "-group",
             "web",
@@ -83,8 +83,7 @@ class TestServices:
             INTERVAL,
             "-drain",
             "0",
-            "-grace",
-            FOR_EVER,
+            *(("-grace", grace) if grace else ()),
         )
         return self.regfast("run", *override(defaults, options), "--", *program, **more)
 
@@ -224,6 +223,30 @@ class TestServices:
             run.says(next_step)
         assert run.wait() == 137
         self.assert_gone(run.pids())
+
+    @pytest.mark.parametrize("wrapper", [(), ("sh", "-c", '"$@"; exit', "sh")], ids=["plain", "wrapped"])
+    def test_a_stop_lets_a_program_save_for_as_long_as_it_needs(self, wrapper):
+        run = self.joined([*wrapper, *self.service("saves")], grace=None)
+        run.terminate()
+        assert run.wait() == (143 if wrapper else 7)
+        assert "saved" in run.output() and "killing" not in run.output()
+
+    def test_another_signal_ends_the_wait_for_a_program(self):
+        run = self.joined(self.service("stubborn"), grace=None)
+        run.terminate()
+        run.says("waiting for the program to exit")
+        run.terminate()
+        assert run.wait() == 137
+
+    def test_a_given_grace_limits_a_stop(self):
+        run = self.joined(self.service("stubborn"), grace="300ms")
+        run.terminate()
+        assert run.wait() == 137
+
+    def test_workers_that_outlive_a_crash_get_no_unlimited_time(self):
+        run = self.joined(self.service("forks"), grace=None)
+        os.kill(run.pids(3)[0], signal.SIGKILL)
+        assert run.wait() == 137 and "killing the remaining processes" in run.output()
 
     def test_workers_that_still_answer_end_with_their_crashed_parent(self):
         self.other()
