@@ -10,6 +10,7 @@ import signal
 import ssl
 import time
 from concurrent.futures import ThreadPoolExecutor
+from socket import SHUT_WR
 from urllib.parse import quote
 
 import pytest
@@ -17,85 +18,32 @@ from harness import TOP, need, refuses, run, until
 from harness.certificates import Certificate, Volume
 from harness.go import MODULE, MODULE_PATH, go, go_test
 from harness.proxy import NOTES, SOURCE, Proxies, build_proxy, connect, request
+from notes_lab import (
+    CARRY,
+    KEYS,
+    MOVE,
+    SHORT_LIMIT,
+    UPGRADE,
+    WRAPPED,
+    append,
+    ask_server,
+    await_close,
+    await_death,
+    await_problem,
+    begin,
+    fill,
+    read_until,
+    set_fault,
+    start_pair,
+    unload,
+)
 
 pytestmark = pytest.mark.unsanitized
-
-WRAPPED = "sh", "-c", '"$@"; exit', "sh", *NOTES  # like npm, this shell passes no signal on
-KEYS = ["a/b", "..", "100%", "%2F", "a b+c&d=e#f", "größe 房间", *(f"room-{number}" for number in range(20))]
-MOVE, CARRY = ("-mode", "move"), ("-mode", "carry")
-SHORT_LIMIT = "-handover-timeout", "3s"
-UPGRADE = "Connection: Upgrade\r\nUpgrade: websocket\r\n"
 
 
 @pytest.fixture
 def group(proxies):
     return proxies
-
-
-def ask_server(sidecar, method="GET", path="/"):
-    return json.loads(request(sidecar.server_port, method, path, host=sidecar.host)[1] or "null")
-
-
-def set_fault(sidecar, fault=""):
-    ask_server(sidecar, "PUT", f"/fault?{fault}")
-
-
-def fill(sidecar, notes):
-    request(sidecar.server_port, "PUT", "/fill", json.dumps(notes))
-
-
-def unload(sidecar, key):
-    ask_server(sidecar, "DELETE", f"/.regfast/state?key={quote(key)}")
-
-
-def append(proxy, text, keys=KEYS):
-    """Returns the set of the keys' texts afterwards. It first waits until a request without effects succeeds."""
-
-    def append_to(key):
-        until(lambda: proxy.request("GET", f"/?room={quote(key)}")[0] == 200, f"{key} is served")
-        return proxy.request("POST", f"/notes?room={quote(key)}", text)[1]
-
-    return set(map(append_to, keys))
-
-
-def begin(group, proxy, line, headers=""):
-    """Sends the head of a request, and returns the connection."""
-    connection = group.cluster.enter(connect(proxy.port))
-    connection.sendall(f"{line} HTTP/1.1\r\nHost: example.org\r\n{headers}\r\n".encode())
-    return connection
-
-
-def read_until(connection, text):
-    received = b""
-    while text not in received:
-        piece = connection.recv(4096)
-        assert piece, received
-        received += piece
-    return received
-
-
-def await_close(connection):
-    with contextlib.suppress(ConnectionResetError):
-        until(lambda: not connection.recv(65536), "the connection ends")
-
-
-def await_death(pid):
-    until(lambda: run("ps", "-o", "state=", "-p", pid, code=None).stdout.strip() in ("", "Z"), "the server ends")
-
-
-def await_problem(group, name, word):
-    until(
-        lambda: f'"exclusive-problem": "{word}:' in json.dumps(group.registry.members("rooms").get(name)),
-        f"{name} reports {word}",
-    )
-
-
-def start_pair(group, *options):
-    """Returns two sidecars whose servers have all KEYS with the text "1", and a router."""
-    first, second = (group.join(name, *options, server=NOTES) for name in "ab")
-    router = group.router()
-    assert append(router, "1") == {"1"}
-    return first, second, router
 
 
 # ---- the module and its pages ----
@@ -160,6 +108,26 @@ def test_a_request_reaches_the_server(group):
         assert proxy.request("GET", "/.regfast/keys?room=a")[0] == 404
     assert router.request("POST", "/.regfast/handover?room=a")[0] == 404
     assert router.metric('response_seconds_count{code="404"}') == 2
+
+
+def test_the_escapes_of_a_path_reach_the_server(group):
+    sidecar, router = group.join("a", server=NOTES), group.router().await_ready()
+    for proxy in sidecar, router:
+        reply = until(lambda: (reply := proxy.request("GET", "/a%2Fb/c|d%3B?room=k"))[0] == 200 and reply[1])
+        assert json.loads(reply)["target"] == "/a%2Fb/c%7Cd%3B?room=k"
+
+
+@pytest.mark.parametrize("query", ["?room=k", ""])
+def test_a_client_that_half_closes_a_websocket_gets_the_last_message(group, query):
+    group.options += "-key", "query=room&missing=any"
+    group.join("a", server=NOTES)
+    router = group.router()
+    append(router, "1", ["k"])
+    socket = begin(group, router, f"GET /socket{query}", UPGRADE)
+    read_until(socket, b"\r\n\r\n")
+    socket.shutdown(SHUT_WR)
+    read_until(socket, b"goodbye")
+    await_close(socket)
 
 
 def test_wrong_starts(group):

@@ -3,7 +3,8 @@
 
 POST /notes appends to the key's text, and returns it. PUT /fault?WHAT=HOW makes `list`, `GET`, `PUT`, `DELETE` or `health`
 fail by `error`, `garbage` or `hang`. With `late`, they succeed once the fault is removed, and so does POST /slow-notes with
-`write=late`. Other paths are in `Handler.serve`.
+`write=late`. With `key=PREFIX`, the state's hooks fail only for those keys. With `save=SECONDS`, the server needs that long
+to exit. Other paths are in `Handler.serve`.
 """
 
 import contextlib
@@ -11,12 +12,19 @@ import hashlib
 import json
 import os
 import signal
+import socket
 import sys
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, unquote, urlsplit
 
-notes, faults = {}, {}
+notes, faults, listeners = {}, {}, []
+
+
+def listen(host):
+    """Opens the server's port at a further address."""
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    return socket.create_server((host, int(sys.argv[1])), family=family)
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -60,6 +68,9 @@ class Handler(BaseHTTPRequestHandler):
             if line == b"close\n":
                 break
             self.wfile.write(line)
+        else:
+            time.sleep(0.1)
+            self.wfile.write(b"goodbye\n")
         self.close_connection = True
 
     def serve(self):
@@ -72,16 +83,21 @@ class Handler(BaseHTTPRequestHandler):
             "/health": "health",
             "/slow-notes": "write",
         }
-        if self.fails(fault_names.get(url.path)):
+        if query.get("key", "").startswith(faults.get("key", "")) and self.fails(fault_names.get(url.path)):
             return
         match self.command, url.path:
             case "POST", "/notes" | "/slow-notes":
                 notes[key] = notes.get(key, "") + body.decode()
                 self.reply(200, notes[key])
+            case "GET", "/write":
+                notes[key] = query["text"]
+                self.reply(200)
+            case "GET", "/notes":
+                self.reply(200 if key in notes else 404, notes.get(key, ""))
             case "GET", "/.regfast/keys":
                 self.reply(200, json.dumps(list(notes)))
             case "GET", "/.regfast/state":
-                self.reply(200, notes[query["key"]])
+                self.reply(200 if query["key"] in notes else 404, notes.get(query["key"], ""))
             case "PUT", "/.regfast/state":
                 notes[query["key"]] = body.decode()
                 self.reply(204)
@@ -94,6 +110,9 @@ class Handler(BaseHTTPRequestHandler):
                 self.reply(204)
             case "PUT", "/fill":
                 notes.update(json.loads(body))
+                self.reply(204)
+            case "PUT", "/listen":
+                listeners.append(listen(query["host"]))
                 self.reply(204)
             case _, "/events":
                 self.stream(b"data: tick\n\n", float(query.get("sleep", 0.1)))
@@ -109,6 +128,7 @@ class Handler(BaseHTTPRequestHandler):
                         {
                             "pid": os.getpid(),
                             "notes": dict(notes),
+                            "target": self.path,
                             "headers": dict(self.headers),
                             "digest": hashlib.sha256(body).hexdigest(),
                         }
@@ -120,10 +140,13 @@ class Handler(BaseHTTPRequestHandler):
 
 def stop(number, _):
     print(f"server: {signal.Signals(number).name} with {len(notes)} keys", flush=True)
+    if "save" in faults:
+        time.sleep(float(faults["save"]))
+        print("server: saved", flush=True)
     os._exit(0)
 
 
 for stop_signal in signal.SIGTERM, signal.SIGUSR1:
     signal.signal(stop_signal, stop)
 ThreadingHTTPServer.request_queue_size = 512
-ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
+ThreadingHTTPServer((os.environ.get("NOTES_HOST", "127.0.0.1"), int(sys.argv[1])), Handler).serve_forever()

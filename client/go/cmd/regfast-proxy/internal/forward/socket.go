@@ -32,9 +32,12 @@ type socket struct{ io.ReadWriteCloser }
 func (s socket) WriteTo(client io.Writer) (int64, error)  { return relay(client, s) }
 func (s socket) ReadFrom(client io.Reader) (int64, error) { return relay(s, client) }
 
-// CloseWrite passes a half-close on. If that fails, the proxy closes both connections.
-func (s socket) CloseWrite() error {
-	if conn, ok := s.ReadWriteCloser.(interface{ CloseWrite() error }); ok {
+func (s socket) CloseWrite() error { return CloseWrite(s.ReadWriteCloser) }
+
+// CloseWrite passes a half-close on. Each wrapper of a WebSocket's connection needs a method that calls it, because the
+// proxy otherwise closes both connections, and the client loses the server's last messages.
+func CloseWrite(wrapped io.Writer) error {
+	if conn, ok := wrapped.(interface{ CloseWrite() error }); ok {
 		return conn.CloseWrite()
 	}
 	return http.ErrNotSupported

@@ -121,6 +121,26 @@ func (p testProxy) takeWholeBudget() {
 	rt.Until(p.t, "all buffers are released", func() bool { return p.bodyBudget.TryAcquire(bodiesInBudget * bufferSize) })
 }
 
+func TestAPathKeepsItsEscapesBesideAnyByte(t *testing.T) {
+	p := startBefore(t, newConfig("segment=1", 1000), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Key", keys.Of(r))
+		w.Header().Set("Path", r.URL.EscapedPath())
+		w.WriteHeader(http.StatusOK)
+	}))
+	for c := '!'; c <= 0xff; c++ {
+		if strings.ContainsRune("#%?\x7f", c) {
+			continue
+		}
+		raw := string([]byte{byte(c)})
+		reply := p.expect(200, p.send(withLength("/a%3Bb/c%2fd"+raw, ""))).Header
+		rest, isKept := strings.CutPrefix(reply.Get("Path"), "/a%3Bb/c%2fd")
+		if !isKept || rest != raw && rest != fmt.Sprintf("%%%02X", c) || reply.Get("Key") != "a;b" {
+			t.Errorf("%q: %v", raw, reply)
+		}
+	}
+	p.expect(400, p.send(withLength("/a%2Fb/c|d", "")))
+}
+
 func TestReservedPathsAreNotForwarded(t *testing.T) {
 	for path, status := range map[string]int{
 		"/.regfast/keys": 404, "/.regfast/handover": 404, "//.regfast/keys": 404, "/a/../.regfast/keys": 404,
