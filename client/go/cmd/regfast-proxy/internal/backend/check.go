@@ -32,6 +32,8 @@ type HealthCheck struct {
 	Target            string
 	Interval, Timeout time.Duration
 	Fall, Rise        int
+	// HookPort is the server's port if it has hooks, and otherwise 0. The check fails while other hosts can reach it.
+	HookPort int
 
 	probe func(context.Context) error
 }
@@ -62,6 +64,11 @@ func (c *HealthCheck) Prepare(serverAddr string) error {
 
 // Once returns the result of one check.
 func (c *HealthCheck) Once(ctx context.Context) error {
+	if c.HookPort != 0 {
+		if err := checkLoopbackOnly(c.HookPort); err != nil {
+			return err
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	return c.probe(ctx)
