@@ -22,6 +22,7 @@ import (
 	"regfast"
 	"regfast/cmd/regfast-proxy/internal/backend"
 	"regfast/cmd/regfast-proxy/internal/frontend"
+	"regfast/cmd/regfast-proxy/internal/keys"
 	"regfast/cmd/regfast-proxy/internal/process"
 	"regfast/cmd/regfast-proxy/internal/router"
 	"regfast/cmd/regfast-proxy/internal/sidecar"
@@ -41,7 +42,7 @@ its options, or see regfast-proxy(1).
 `
 
 func main() {
-	logQueue := logqueue.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{ReplaceAttr: unwrapHookError}))
+	logQueue := logqueue.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{ReplaceAttr: replaceAttr}))
 	slog.SetDefault(slog.New(logQueue))
 	err := run(os.Args[1:])
 	logQueue.Flush()
@@ -54,8 +55,12 @@ func main() {
 	os.Exit(process.StatusOf(err))
 }
 
-// unwrapHookError removes the stack trace that the library adds to the error of a failed Drop.
-func unwrapHookError(_ []string, attr slog.Attr) slog.Attr {
+// replaceAttr applies to the library's lines too. It keeps credentials out of the attribute "key", and removes the stack
+// trace that the library adds to the error of a failed Drop.
+func replaceAttr(_ []string, attr slog.Attr) slog.Attr {
+	if attr.Key == "key" {
+		return slog.String(attr.Key, keys.ForLog(attr.Value.String()))
+	}
 	err, _ := attr.Value.Any().(error)
 	if hookErr, ok := errors.AsType[backend.HookError](err); ok {
 		return slog.String(attr.Key, hookErr.Error())
@@ -106,6 +111,7 @@ func runProxy(command string, args []string) error {
 	if err != nil {
 		return usageError(fmt.Errorf("%w; see regfast-proxy %s -help", err, command))
 	}
+	keys.HideInLogs(o.Key.IsCredential())
 	defer runtime.KeepAlive(make([]byte, ballastSize(o.isSidecar)))
 	client, err := regfast.NewClient(o.registries, &o.client)
 	if err != nil {

@@ -37,7 +37,8 @@ at _/.regfast/state_. _docs/reference/regfast-proxy.md_ describes these hooks.
 	Time for which requests are still accepted after a signal to stop. Default: 2s.
 
 *-grace* _DURATION_
-	Time that requests get to end after the drain. A sidecar then gives its program as long. Default: 5s.
+	Time that requests get to end after the drain. If it is given, a sidecar then kills a program that has not exited
+	within the same time. Default: 5s.
 
 *-group* _GROUP_
 	The group of the servers.

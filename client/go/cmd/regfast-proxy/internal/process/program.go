@@ -107,14 +107,12 @@ func (p *Program) Status() int { return p.status }
 // WasKilledByGuard reports whether this process was frozen for too long. It is valid after Kill.
 func (p *Program) WasKilledByGuard() bool { return p.guard.status == exitSilence }
 
-// Stop asks the server to exit, and kills it after the grace period. It fails unless the exit status is 0.
-func (p *Program) Stop(abort context.Context, number syscall.Signal, grace time.Duration) error {
+// Stop asks the server to exit, and kills it when ctx ends. It fails unless the exit status is 0.
+func (p *Program) Stop(ctx context.Context, number syscall.Signal) error {
 	defer p.Kill()
-	ctx, cancel := context.WithTimeout(abort, grace)
-	defer cancel()
 	p.askToExit(ctx, number)
 	if !p.awaitGroup(ctx) {
-		err := fmt.Errorf("the server was killed, because it has not exited within %v; see -grace", grace)
+		err := fmt.Errorf("the server was killed, because %w", context.Cause(ctx))
 		return WithStatus(exitSignalBase+int(syscall.SIGKILL), err)
 	}
 	<-p.exited

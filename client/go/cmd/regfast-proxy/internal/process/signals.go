@@ -68,7 +68,7 @@ func CatchSignals(extra syscall.Signal) Signals {
 		signal.Notify(received, extra)
 	}
 	stop, cancelStop := context.WithCancelCause(context.Background())
-	abort, cancelAbort := context.WithCancel(context.Background())
+	abort, cancelAbort := context.WithCancelCause(context.Background())
 	go func() {
 		first := <-received
 		slog.Info("stopping", "signal", first)
@@ -77,7 +77,7 @@ func CatchSignals(extra syscall.Signal) Signals {
 		for began := time.Now(); time.Since(began) < time.Second; {
 			<-received
 		}
-		cancelAbort()
+		cancelAbort(errors.New("a second signal has arrived"))
 	}()
 	return Signals{Stop: stop, Abort: abort}
 }
