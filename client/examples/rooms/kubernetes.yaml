@@ -16,8 +16,8 @@ spec:
     metadata:
       labels: {app: rooms}
     spec:
-      # A stop takes the time of its transfers, plus at most five times -handover-timeout (50 s), twice -grace (10 s)
-      # and a few seconds. After this period Kubernetes kills the pod, and the state that has not moved is lost.
+      # A stop takes the time of its transfers, plus at most five times -handover-timeout (50 s), -grace (5 s) and the
+      # server's time to exit. After this period Kubernetes kills the pod, and the state that has not moved is lost.
       terminationGracePeriodSeconds: 90
       automountServiceAccountToken: false
       securityContext: {runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}

@@ -180,7 +180,6 @@ def test_a_rolling_restart_fails_no_request(regfast, cluster, server):
             .replace("web-1", name)
             .replace("8081", str(ports[name]))
             .replace("127.0.0.1", cluster.ip)
-            .replace(" -- ", f" -grace {TIMEOUT_S}s -- ")  # on a busy host, uvicorn needs more than 5 s to exit
             .split()
         )
         programs = {"python3": sys.executable, "regfast": cluster.build.regfast}

@@ -25,7 +25,7 @@ LLAMA_SERVER = TOP / "build/llama/bin/llama-server"
 LLAMA_PYTHON = TOP / "build/llama/venv/bin/python"
 
 UNTIL_IDLE = "-drain", "10m", "-idle", "2s"
-# With its default -drain and -grace, regfast run has killed its server by this time.
+# With its default -drain, regfast run has stopped its server long before this time.
 LONG_REPLY_S = 10
 # A router dials again for this long after a refused connection.
 REDIAL_S = 5
