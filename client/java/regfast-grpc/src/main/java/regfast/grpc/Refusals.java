@@ -41,8 +41,9 @@ final class Refusals {
                     .asRuntimeException(trailers);
         }
         trailers.put(TRAILER, name);
+        String prefix = reason.code() == RegfastException.Code.KEY_MOVED ? "" : PREFIX;
         return Status.UNAVAILABLE
-                .withDescription(PREFIX + reason.getMessage())
+                .withDescription(prefix + reason.getMessage())
                 .asRuntimeException(trailers);
     }
 
