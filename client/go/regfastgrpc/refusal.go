@@ -32,7 +32,8 @@ var unmarkedRefusal = regexp.MustCompile(`^(regfast: (misdirected request: |clos
 
 // Refuse returns the error with which a handler refuses the call of ctx, so that the client repeats it at the
 // key's owner. The call must have had no effect. The reason is usually an error of [regfast.Registration.Acquire].
-// The interceptors refuse calls in the same way.
+// The interceptors refuse calls in the same way. A call whose key an exclusive member's interceptor has admitted
+// is never repeated.
 //
 // The status is UNAVAILABLE. For [regfast.ErrInvalid] it is INVALID_ARGUMENT, and the call is not repeated.
 func Refuse(ctx context.Context, reason error) error {

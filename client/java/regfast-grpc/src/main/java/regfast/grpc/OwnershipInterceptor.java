@@ -111,7 +111,7 @@ public final class OwnershipInterceptor implements ServerInterceptor {
      * Returns the error with which a handler refuses its call, so that the client repeats it at the
      * key's owner. Pass it to {@code onError}. The call must have had no effect. The status is
      * UNAVAILABLE. For a reason with the code {@code INVALID} it is INVALID_ARGUMENT, and the call
-     * is not repeated.
+     * is not repeated. Neither is a call whose key an exclusive member's interceptor has admitted.
      *
      * @param reason is usually an exception of {@link Registration#acquire}
      */
