@@ -400,6 +400,17 @@ int rf_member_table_check_put(const struct rf_member_table *table, const struct 
     return check_ring(table, group != NULL ? &group->totals : &none, entry, member, err);
 }
 
+int rf_member_table_check_vote(const struct rf_member_table *table, const struct rf_member *member,
+                               struct rf_error *err)
+{
+    const struct rf_member_table_group *group = rf_member_table_find_group(table, member->group);
+    if (group == NULL) {
+        return 0;
+    }
+    const struct rf_member *before = rf_member_table_find(table, member->group, member->id);
+    return rf_totals_check_vote(&group->totals, before, member, err);
+}
+
 /* ---- changes ---- */
 
 /* Replaces the entry's member in its group's totals. Either may be absent. False: out of memory. */

@@ -55,6 +55,10 @@ RF_NODISCARD int rf_member_table_put(struct rf_member_table *table, const struct
 RF_NODISCARD int rf_member_table_check_put(const struct rf_member_table *table,
                                            const struct rf_member *member, struct rf_error *err);
 
+/* Checks a valid member as rf_totals_check_vote does. Errors: -EINVAL. */
+RF_NODISCARD int rf_member_table_check_vote(const struct rf_member_table *table,
+                                            const struct rf_member *member, struct rf_error *err);
+
 /*
  * Updates the panic mode of each changed group, which keeps unhealthy active members in the ring:
  * all of them if none is healthy, and those with RF_FAILURE_TIMEOUT if the share of healthy ones is

@@ -112,6 +112,13 @@ static bool has_same_points(const struct rf_member *a, const struct rf_member *b
            rf_text_is_equal(a->placement, b->placement);
 }
 
+/* The vote of an exclusive member decides from when it has joined, even with the weight 0. */
+static bool is_joining_now(const struct rf_member *before, const struct rf_member *after)
+{
+    return rf_member_handover_stage(after) == RF_STAGE_JOINED &&
+           rf_member_handover_stage(before) != RF_STAGE_JOINED;
+}
+
 bool rf_lease_has_same_fields(const struct rf_lease *a, const struct rf_lease *b)
 {
     /* The fields that a renewal may change are copied from `a`, so that the comparison ignores
@@ -211,7 +218,8 @@ int rf_lease_decide_put(const struct rf_lease_request *request, const struct rf_
         .lease = lease,
         .is_changed = known == NULL || !rf_lease_has_same_fields(known, &lease),
         .skips_sequence = request->sequence > facts->received_sequence + 1,
-        .needs_admission = admitted == NULL || !has_same_points(&admitted->member, &lease.member),
+        .needs_admission = admitted == NULL || !has_same_points(&admitted->member, &lease.member) ||
+                           is_joining_now(&admitted->member, &lease.member),
     };
     return 0;
 }

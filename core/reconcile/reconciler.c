@@ -297,14 +297,16 @@ int rf_reconciler_admit(struct rf_reconciler *reconciler, const struct rf_member
                         struct rf_error *err)
 {
     struct candidate candidate;
-    const int code = convert(reconciler, reported, NULL, &candidate, err);
+    int code = convert(reconciler, reported, NULL, &candidate, err);
     if (code < 0) {
         return code == -ENOENT ? 0 : code;
     }
-    const int conflict =
-        rf_claims_admit(&reconciler->claims, reported->group, reported->source, err);
-    return conflict < 0 ? conflict
-                        : rf_member_table_check_put(reconciler->table, &candidate.member, err);
+    code = rf_claims_admit(&reconciler->claims, reported->group, reported->source, err);
+    if (code < 0) {
+        return code;
+    }
+    code = rf_member_table_check_put(reconciler->table, &candidate.member, err);
+    return code < 0 ? code : rf_member_table_check_vote(reconciler->table, &candidate.member, err);
 }
 
 /* Puts a member into the table, and logs any warnings. Errors: see rf_member_table_put. */

@@ -99,7 +99,8 @@ void rf_reconciler_fini(struct rf_reconciler *reconciler);
 bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
                          const struct rf_source_event *event);
 
-/* Checks whether an upsert of `reported` would be accepted now. Changes nothing and logs nothing.
+/* Checks whether an upsert of `reported` would be accepted now, and that it does not vote against
+ * an exclusive group. Changes nothing and logs nothing.
  * Errors: RF_ELIMIT, -EEXIST, -EINVAL. */
 RF_NODISCARD int rf_reconciler_admit(struct rf_reconciler *reconciler,
                                      const struct rf_member *reported, struct rf_error *err);

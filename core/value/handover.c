@@ -20,9 +20,18 @@ bool rf_handover_text_is_loss(struct rf_slice text)
     return text.size >= strlen(cause) && memcmp(text.data, cause, strlen(cause)) == 0;
 }
 
+enum rf_handover_stage rf_member_handover_stage(const struct rf_member *member)
+{
+    const struct rf_slice status = rf_meta_handover_status(member->meta);
+    if (status.data == NULL) {
+        return RF_STAGE_PLAIN;
+    }
+    return rf_slice_equal_text(status, RF_HANDOVER_JOINING) ? RF_STAGE_JOINING : RF_STAGE_JOINED;
+}
+
 static bool has_joining_status(const struct rf_member *member)
 {
-    return rf_slice_equal_text(rf_meta_handover_status(member->meta), RF_HANDOVER_JOINING);
+    return rf_member_handover_stage(member) == RF_STAGE_JOINING;
 }
 
 enum rf_handover_problem rf_member_handover_problem(const struct rf_member *member)

@@ -27,6 +27,13 @@ bool rf_handover_text_is_loss(struct rf_slice text);
 /* A member that has left or failed has no problem, whatever it published last. */
 enum rf_handover_problem rf_member_handover_problem(const struct rf_member *member);
 
+/* How far a member has come in the exclusive handover, by its metadata alone. */
+enum rf_handover_stage { RF_STAGE_PLAIN, RF_STAGE_JOINING, RF_STAGE_JOINED };
+
+enum { RF_STAGES_COUNT = RF_STAGE_JOINED + 1 };
+
+enum rf_handover_stage rf_member_handover_stage(const struct rf_member *member);
+
 /* Whether an exclusive member waits for its first keys. Its state in the APIs is "draining",
  * because it has the weight 0, but people are shown "joining". An operator's drain takes
  * precedence. */

@@ -72,7 +72,8 @@ static void unlock(const struct rf_etcd_leases *self)
 /* ---- the backend ---- */
 
 /* Asks now whether the catalog would accept the member, because the etcd thread cannot. */
-static void admit(struct rf_etcd_job *job, const struct rf_lease_order *order)
+static void admit(const struct rf_etcd_leases *self, struct rf_etcd_job *job,
+                  const struct rf_lease_order *order)
 {
     struct rf_lease *lease = &job->order.request.lease;
     const struct rf_member *listed =
@@ -80,7 +81,14 @@ static void admit(struct rf_etcd_job *job, const struct rf_lease_order *order)
                              : NULL;
     const bool is_new = listed == NULL || listed->source != RF_MEMBER_ETCD ||
                         !rf_member_state_is_running(listed->state);
+    /* The catalog will see the vote that the group's seal gives to the member. */
+    const char *stated = lease->member.placement;
+    if (stated == NULL) {
+        lease->member.placement =
+            rf_etcd_table_default_placement(&self->table, lease->member.group);
+    }
     job->refusal.code = order->admit(order->context, lease, is_new, &job->refusal);
+    lease->member.placement = stated;
 }
 
 static bool submit(struct rf_lease_backend *backend, const struct rf_lease_order *order)
@@ -93,7 +101,7 @@ static bool submit(struct rf_lease_backend *backend, const struct rf_lease_order
         return false;
     }
     if (order->request.op == RF_LEASE_PUT) {
-        admit(job, order);
+        admit(self, job, order);
     }
     if (self->submitted.first == NULL) {
         rf_loop_wake(self->loop);

@@ -105,6 +105,7 @@ void rf_etcd_table_fini(struct rf_etcd_table *table)
         free_record(table, record);
     }
     rf_map_fini(&table->records);
+    rf_map_fini(&table->defaults);
     rf_map_fini(&table->accounts.by_token);
 }
 
@@ -137,6 +138,32 @@ static void mark_dirty(struct rf_etcd_table *table, const struct rf_etcd_entry *
     }
 }
 
+struct group_default {
+    struct rf_map_key key;
+    char placement[RF_PLACEMENT_SPEC_TEXT_SIZE];
+};
+
+const char *rf_etcd_table_default_placement(const struct rf_etcd_table *table, const char *group)
+{
+    const struct group_default *item = rf_map_find(&table->defaults, group, NULL);
+    return item != NULL ? item->placement : NULL;
+}
+
+/* If memory is short, the group's next seal tries again. */
+static void note_seal(struct rf_etcd_table *table, const char *group,
+                      const struct rf_etcd_entry *seal)
+{
+    struct group_default *item = rf_map_get(&table->defaults, sizeof(*item), group, NULL);
+    if (item == NULL) {
+        return;
+    }
+    if (rf_etcd_entry_is_valid(seal) && seal->value->seal.digest != 0) {
+        (void)rf_placement_spec_format(seal->value->seal.placement, item->placement);
+    } else {
+        rf_map_delete(&table->defaults, item);
+    }
+}
+
 void rf_etcd_table_note(struct rf_etcd_table *table, const struct rf_etcd_entry *before,
                         const struct rf_etcd_entry *after)
 {
@@ -144,6 +171,9 @@ void rf_etcd_table_note(struct rf_etcd_table *table, const struct rf_etcd_entry 
     table->keys_counts[entry->kind] += (size_t)(after != NULL) - (size_t)(before != NULL);
     table->leases_count += (size_t)is_lease(after) - (size_t)is_lease(before);
     table->has_new_checkers |= entry->kind == RF_ETCD_REGISTRY;
+    if (entry->kind == RF_ETCD_SEAL) {
+        note_seal(table, entry->group, after);
+    }
     mark_dirty(table, entry);
 }
 

@@ -51,6 +51,7 @@ struct rf_etcd_table {
 
     struct rf_lease_accounts accounts;
     struct rf_map records;
+    struct rf_map defaults; /* the default placement in the seal of each group that has members */
     struct rf_list queues[RF_ETCD_QUEUES_COUNT];
     size_t keys_counts[RF_ETCD_KINDS_COUNT];
     size_t leases_count;     /* the number of members and standbys that registries have written */
@@ -68,6 +69,10 @@ struct rf_etcd_record *rf_etcd_table_find(const struct rf_etcd_table *table, con
 /* Returns the instance that has the group, id and number of `lease`, or NULL. */
 struct rf_etcd_instance *rf_etcd_table_instance(const struct rf_etcd_table *table,
                                                 const struct rf_lease *lease);
+
+/* Returns the vote of the group's members that name no placement, or NULL if that is this
+ * registry's default. It is valid until the next rf_etcd_table_note. */
+const char *rf_etcd_table_default_placement(const struct rf_etcd_table *table, const char *group);
 
 /* Returns the oldest record of a queue, or NULL. */
 struct rf_etcd_record *rf_etcd_table_first(const struct rf_etcd_table *table,
