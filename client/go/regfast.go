@@ -51,6 +51,8 @@ var (
 	ErrNotReady = errors.New("regfast: the member is not ready")
 	// ErrStateLost means that an exclusive member has left, and no other member has taken some of its keys.
 	ErrStateLost = errors.New("regfast: state was lost")
+	// ErrValueTooLarge tells [Keys.LeaveOut] that a value exceeds [Keys.MaxValueSize].
+	ErrValueTooLarge = errors.New("regfast: the value is too large for this transfer")
 	// ErrClosed means that the value or its client has been closed.
 	ErrClosed = errors.New("regfast: closed")
 )

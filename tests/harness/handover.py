@@ -19,7 +19,7 @@ ALL = [(0, 2**64 - 1)]
 LONG_LIMIT = "300s"  # of a handover: longer than any wait of a test
 END_MARK, OVERSIZED_MARK, INFINITE = 0xFFFFFFFF, 0xFFFFFFFE, 2**64 - 1
 MAGIC, FRAME_SIZE = b"RFH2", 65536
-FLAGS = ("leaving", "ended", "fallback", "sample", "accepted", "standby")
+FLAGS = ("leaving", "ended", "fallback", "sample", "accepted", "standby", "large")
 # The fields of an envelope's body, and the layout of the elements of those that are lists.
 BODIES = {
     "offer": ("transfer", "ranges", "asked"),

@@ -4,9 +4,9 @@
 import ctypes
 import threading
 import weakref
-from typing import Self
+from typing import Any, Self
 
-from ._library import CKey, bytes_of, key_of, local, text_of
+from ._library import CKey, bytes_of, key_of, lib, local, text_of
 
 
 def position(placement: str, key: bytes | str) -> int:
@@ -21,8 +21,9 @@ class Keys:
     `share` is the part of the ring that it is taken from, 0..1. `is_copy` is true if `pack` is called
     for the trial of a new member. Requests for the keys then go on."""
 
-    def __init__(self, handle: int) -> None:
+    def __init__(self, handle: int, message: Any = None) -> None:
         self._handle: int | None = handle
+        self._message = message  # It is None unless `pack` has got the set from a member.
         self._lock = threading.Lock()  # the callback may pass it to other threads
         self.share: float = local.regfast_keys_share(handle)
         self.is_copy = bool(local.regfast_keys_is_copy(handle))
@@ -61,6 +62,17 @@ class Keys:
             while local.regfast_keys_range(self._open_handle(), name, len(ranges), first, last):
                 ranges.append((first.value, last.value))
         return ranges
+
+    def leave_out(self, key: bytes | str, cause: Exception) -> None:
+        """Lets `pack` keep a key whose entries cannot be read at this member, while the others move. The cause is
+        logged, and the key is tried again later. Call it on the thread of `pack`. For any other set, such as
+        one from Keys.of, it raises the cause."""
+        if self._message is None:
+            raise cause
+        self._open_handle()
+        data = key_of(key)
+        # The library remembers an error, and ends the message with it.
+        lib.regfast_message_leave_out(self._message, data, len(data), ascii(cause).encode())
 
     def close(self) -> None:
         with self._lock:

@@ -286,13 +286,39 @@ def test_keys_that_nobody_sends_are_reset_after_the_limit(cluster, program):
     assert time.monotonic() - start >= 10
 
 
-def test_a_member_that_is_not_exclusive_gets_and_sends_nothing(group):
+def test_the_keys_for_a_member_that_is_not_exclusive_keep_their_entries(group):
     group.peer.register(status=None)
-    key = group.keys_of("peer")[0]
-    until(lambda: group.add(key) is None, "the key is refused")
+    group.await_problem("not_exclusive")
+    keys = group.keys_of("peer")
+    assert keys and [group.add(key) for key in keys] == [None] * len(keys)
     group.peer.register(status=None, weight=0)
-    assert group.await_count(key) == 1  # long before the limit
+    assert [group.await_count(key) for key in keys] == [2] * len(keys)  # long before the limit
+    group.member.wait_for("may lack writes")
     assert not group.peer.messages
+
+
+def test_only_a_transfer_that_allows_large_values_may_have_one(group):
+    def transfer(number, **fields):
+        message = group.message("transfer", number, (), labels=labels([(0, 0)]), **fields)
+        message.entries = [(b"outside the ranges", bytes((16 << 20) + 1))]
+        return message.encode()
+
+    nonce = group.ask(1, ALL).nonce
+    assert send(group.addr, transfer(2, echo=nonce ^ 1, flags={"large"})) == "gone"
+    assert send(group.addr, transfer(3, echo=nonce, flags={"large"})) == "ok"
+    with contextlib.suppress(ConnectionError):  # The member may stop reading.
+        assert send(group.addr, transfer(4, echo=nonce)) == "invalid"
+    group.member.wait_for("malformed")
+
+
+@pytest.mark.parametrize("status", ["0", None], ids=["exclusive", "plain"])
+def test_a_member_with_another_placement_does_not_join(cluster, program, status):
+    group = Group(cluster, program)
+    group.peer.register(status, placement="crc32")
+    member = cluster.start(*program, "member", group.addr, group.registry.addr, name="member", env=group.env)
+    member.wait_for("has the placement crc32, but this exclusive member votes for v2.* a stop of the whole group")
+    time.sleep(1)  # Beside a plain member, it passes its trial at once, and asks for its weight.
+    assert list(group.registry.members(GROUP)) == ["peer"]
 
 
 def test_the_keys_for_a_member_with_an_unknown_version_wait_at_their_holder(cluster, group):
@@ -394,7 +420,7 @@ def test_a_transfer_needs_the_nonce_and_begins_only_once(group):
 
     answer = group.ask(1, ALL)
     nonce = answer.nonce
-    assert (answer.flags, answer.echo, answer.addr) == ({"accepted"}, 77, group.addr)
+    assert (answer.flags, answer.echo, answer.addr) == ({"accepted", "large"}, 77, group.addr)
     assert send(group.addr, transfer(2, 10, echo=nonce ^ 1).encode()) == "gone"
     answer = group.ask(3, ALL, transfer=2, flags={"ended"})
     assert (answer.transfer, answer.ranges, send(group.addr, transfer(2, 10).encode())) == (2, [], "gone")

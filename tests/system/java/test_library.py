@@ -66,6 +66,10 @@ def test_a_store_cannot_close_its_member(registry):
     run(*scenario(registry, "close_in_store"), timeout=120)
 
 
+def test_a_large_value_moves_and_an_unreadable_key_stays_alone(registry):
+    run(*scenario(registry, "large_and_unreadable"), timeout=120)
+
+
 def run_spring(registry, main_class):
     run(
         *java_program(main_class, module="regfast-spring-boot-starter"),

@@ -7,6 +7,7 @@ import contextlib
 import dataclasses
 import signal
 import socket
+import re
 import ssl
 import threading
 import time
@@ -68,6 +69,30 @@ def test_large_entries_move_in_order_by_tls(cluster, start):
     assert b.entries == dict.fromkeys(KEYS, values) and (b.resets, b.state.status.transfers_received) == ([], 2)
     with pytest.raises(a.regfast.MisdirectedError), a.state.acquire(KEYS[0]):
         pass
+
+
+def test_a_large_value_moves_last_and_an_unreadable_key_stays_alone(start, caplog):
+    def pack(keys):
+        for key in unreadable:
+            if key in keys:
+                keys.leave_out(key, OSError("a bad block"))
+        return (entry for entry in a.pack(keys) if entry[0] not in unreadable)
+
+    unreadable = []
+    a = start("a", pack=pack).fill(b"1")
+    b = start("b").await_keys()
+    until(lambda: len(a.entries) + len(b.entries) == len(KEYS))
+    large, *others = a.entries
+    unreadable += others[::2]
+    a.entries[large].append(bytes((16 << 20) + 1))
+    entries = a.entries | b.entries
+    a.registration.set_weight(0)
+    until(lambda: set(a.entries) == set(unreadable), "only the unreadable keys are left")
+    assert list(b.entries)[-1] == large and b.entries[large] == entries[large]
+    assert re.search("key_left_out key=.* error=.*a bad block", caplog.text)
+    unreadable.clear()
+    a.registration.leave()
+    assert b.entries == entries and b.resets == []
 
 
 def response_of(app, **scope):
@@ -209,7 +234,7 @@ def test_an_oversized_entry_costs_only_its_key_and_fails_the_leaving(regfast, st
     b = start("b", limit=3).await_keys()
     until(lambda: len(a.entries) + len(b.entries) == len(KEYS))
     key = next(iter(a.entries))
-    a.entries[key].append(bytes((16 << 20) + 1))
+    a.entries[key].append(bytes((1 << 30) + 1))  # Its pages are never touched.
     expected = pytest.raises(regfast.StateLostError, match="oversized")
 
     async def block():

@@ -334,17 +334,20 @@ def test_a_member_with_a_token_needs_a_secret(cluster, commands, tmp_path):
 
 
 @pytest.mark.parametrize("language", ["go", pytest.param("java", marks=full)])
-def test_keys_that_visit_a_member_without_the_handover_are_reset(repeat, language):
+def test_keys_that_visit_a_member_without_the_handover_keep_their_earlier_writes(repeat, language):
     def scenario(counters):
         (a,) = counters.start("a")
         counters.send()
+        counters.await_replies(a)
         (plain,) = counters.start("plain", NOT_EXCLUSIVE=1)
         counters.await_replies(plain)
-        a.wait_for("it has no exclusive handover")
+        a.wait_for("has no exclusive handover")
         counters.stop(plain)
         requests = counters.finish()
         _, reset = counters.resets()
-        assert reset.reason == "not_exclusive" and set(lost_writes(requests)) == reset.keys
+        assert reset.reason == "conflict" and set(lost_writes(requests)) <= reset.keys
+        by_holder = [request for request in requests if request.member == "a"]
+        assert_each_write_counts(by_holder)  # Only the writes at the plain member are lost.
         assert 0 < len(reset.keys) < KEYS and all(request.member != "error" for request in requests)
 
     repeat(scenario, languages=[language])

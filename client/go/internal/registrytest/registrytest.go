@@ -133,9 +133,9 @@ func (c *Cluster) start(count int, args ...string) *Cluster {
 	return c
 }
 
-// Launch starts a registry that is not running.
-func (c *Cluster) Launch(i int) {
-	cmd := Command("registry", c.args...)
+// Launch starts a registry that is not running, with any further arguments.
+func (c *Cluster) Launch(i int, args ...string) {
+	cmd := Command("registry", slices.Concat(c.args, args)...)
 	cmd.Args = append(cmd.Args, "-id", fmt.Sprint("registry-", i), "-addr", c.Addrs[i], "-bind", c.Gossip[i])
 	if len(c.Addrs) > 1 {
 		cmd.Args = append(cmd.Args, "-registries", strings.Join(c.Gossip, ","))

@@ -26,6 +26,9 @@ int rf_reply_http_status(enum rf_reply reply);
 /* Returns RF_REPLY_NONE for any other text. */
 enum rf_reply rf_reply_parse(const char *text);
 
+/* Returns the size of the largest value that a message may have. */
+size_t rf_message_value_limit(const struct rf_handover_envelope *envelope);
+
 /* Sends a piece of a message, and returns 0 or a negative code. */
 typedef int rf_piece_fn(void *context, const void *data, size_t size);
 
@@ -46,7 +49,7 @@ struct rf_message_writer {
 int rf_message_begin(struct rf_message_writer *writer, const struct rf_handover_envelope *envelope,
                      const char *secret, rf_piece_fn *write, void *context);
 
-/* The entry is within REGFAST_KEY_SIZE_MAX and REGFAST_VALUE_SIZE_MAX. */
+/* The entry is within REGFAST_KEY_SIZE_MAX and rf_message_value_limit. */
 int rf_message_add(struct rf_message_writer *writer, struct rf_slice key, struct rf_slice value);
 
 /* Tells the receiver to leave out the key at a position. */
@@ -59,6 +62,8 @@ int rf_message_end(struct rf_message_writer *writer);
 /* A parser for one message, which may arrive in any pieces. Set `secrets`, and zero the rest. */
 struct rf_parser {
     const char *secrets[2]; /* A proof must match one of them. The second may be NULL. */
+    /* Once the caller sets this, between two events, entries take no memory and have no event. */
+    bool skips_entries;
 
     /* These fields are valid from the event that reports them: the envelope until rf_parser_fini,
      * and the others until the next call. */
@@ -75,6 +80,7 @@ struct rf_parser {
         RF_AT_BODY,
         RF_AT_HEAD,
         RF_AT_ENTRY,
+        RF_AT_SKIPPED_ENTRY,
         RF_AT_MARK,
         RF_AT_END,
     } at;

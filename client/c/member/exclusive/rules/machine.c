@@ -187,6 +187,15 @@ static void change_placement(struct rf_machine *machine, enum rf_placement place
     }
 }
 
+/* Plain members decide the placement only while no exclusive one is listed, which must not cost any
+ * entries. */
+static bool must_ignore_ring(const struct rf_machine *machine, const struct rf_ownership *ring)
+{
+    const bool may_have_entries = machine->stored != NULL && !machine->options.is_stateless;
+    return may_have_entries && ring != NULL && ring->placement != machine->placement &&
+           rf_ownership_is_plain(ring);
+}
+
 void rf_machine_observe(struct rf_machine *machine, uint64_t now_ns,
                         const struct rf_group_view *view)
 {
@@ -196,6 +205,10 @@ void rf_machine_observe(struct rf_machine *machine, uint64_t now_ns,
     if (machine->has_left) {
         return;
     }
+    if (must_ignore_ring(machine, view->ring)) {
+        machine->view.ring = NULL;
+    }
+    view = &machine->view;
     const struct rf_listed *self = rf_group_view_find(view, &machine->options.self);
     const struct rf_listed *previous_self = rf_group_view_find(&previous, &machine->options.self);
     if (self->points_digest != previous_self->points_digest) {

@@ -25,7 +25,7 @@ func addFaults(options *regfast.Exclusive) {
 		time.Sleep(duration("PACK_TIME", 0))
 		return pack(keys, func(key string, value []byte) error {
 			if oversizedKey != "" && key == oversizedKey {
-				value = make([]byte, 16<<20+1)
+				return keys.LeaveOut(key, regfast.ErrValueTooLarge)
 			}
 			if format != "" {
 				value = append([]byte(format), value...)

@@ -105,7 +105,8 @@ public final class Exclusive {
          * Adds an entry.
          *
          * @param key up to 65264 bytes
-         * @param value up to 16 MiB; a key with a larger one stays at this member
+         * @param value up to 1 GiB; a key with a larger one stays at this member, and a key with
+         *     one above 16 MiB moves last
          * @throws IOException if the message has failed, is obsolete, or needs no more entries
          */
         void add(byte[] key, byte[] value) throws IOException;
@@ -113,6 +114,23 @@ public final class Exclusive {
         /** Is like {@link #add(byte[], byte[])}. */
         default void add(String key, byte[] value) throws IOException {
             add(key.getBytes(UTF_8), value);
+        }
+
+        /**
+         * Keeps a key whose entries cannot be read at this member, even if some of them have been
+         * added. The other keys move, whereas an exception in {@link Store#pack} holds up all of
+         * them. The cause is logged, and the key is tried again later.
+         *
+         * @throws IOException as {@link #add(byte[], byte[])} does. The sink of a test throws it
+         *     with the cause.
+         */
+        default void leaveOut(byte[] key, Throwable cause) throws IOException {
+            throw new IOException("a key is left out", cause);
+        }
+
+        /** Is like {@link #leaveOut(byte[], Throwable)}. */
+        default void leaveOut(String key, Throwable cause) throws IOException {
+            leaveOut(key.getBytes(UTF_8), cause);
         }
     }
 

@@ -20,10 +20,13 @@ import regfast.Service;
 final class KeepingMember implements Exclusive.Store {
     static final String SECRET = "a secret of the tests";
 
+    private static final int LARGE_SIZE = (16 << 20) + 1;
     private static final Map<String, Registration> BY_ADDRESS = new ConcurrentHashMap<>();
 
     final Set<String> entries = ConcurrentHashMap.newKeySet();
     final Registration registration;
+    volatile String largeKey;
+    volatile String unreadableKey;
 
     KeepingMember(Client client, Service.Builder service) {
         registration = register(client, service, Exclusive.builder(this));
@@ -52,8 +55,13 @@ final class KeepingMember implements Exclusive.Store {
     @Override
     public void pack(Keys keys, Exclusive.Sink sink) throws IOException {
         for (String key : entries) {
-            if (keys.includes(key)) {
-                sink.add(key, new byte[1]);
+            if (!keys.includes(key)) {
+                continue;
+            }
+            if (key.equals(unreadableKey)) {
+                sink.leaveOut(key, new IOException("a bad block"));
+            } else {
+                sink.add(key, new byte[key.equals(largeKey) ? LARGE_SIZE : 1]);
             }
         }
     }
@@ -61,6 +69,9 @@ final class KeepingMember implements Exclusive.Store {
     @Override
     public void install(byte[] key, byte[] value) {
         entries.add(new String(key, UTF_8));
+        if (value.length == LARGE_SIZE) {
+            largeKey = new String(key, UTF_8);
+        }
     }
 
     @Override

@@ -63,6 +63,7 @@ public final class Scenarios {
                 case "out_of_memory_in_a_search" -> scenarios.outOfMemoryInASearch();
                 case "error_in_a_handover" -> scenarios.errorInAHandover();
                 case "weight_during_shutdown" -> scenarios.weightDuringShutdown();
+                case "large_and_unreadable" -> scenarios.largeAndUnreadable();
                 case "successor_without_server" -> scenarios.successorWithoutServer();
                 case "close_during_shutdown" -> scenarios.closeDuringShutdown();
                 case "drain_after_a_lost_lease" -> scenarios.drainAfterALostLease();
@@ -181,6 +182,25 @@ public final class Scenarios {
         shutdown.join();
         assertEquals(Set.copyOf(keys), a.entries);
         assertTrue(keys.stream().allMatch(key -> a.registration.ownership(key).mine()));
+    }
+
+    private void largeAndUnreadable() throws InterruptedException {
+        List<String> keys = IntStream.range(0, 100).mapToObj(n -> "key" + n).toList();
+        KeepingMember a = found();
+        KeepingMember b = new KeepingMember(client, service("b", 2));
+        until(() -> b.registration.handoverStats().received() > 0);
+        List<String> held =
+                keys.stream().filter(key -> a.registration.ownership(key).mine()).toList();
+        a.entries.addAll(held);
+        a.largeKey = held.get(0);
+        a.unreadableKey = held.get(1);
+
+        CompletableFuture<Void> shutdown = a.registration.shutdown();
+        until(() -> a.entries.equals(Set.of(held.get(1))));
+        assertEquals(held.get(0), b.largeKey);
+        a.unreadableKey = null;
+        shutdown.join();
+        assertEquals(Set.copyOf(held), b.entries);
     }
 
     private KeepingMember found() throws InterruptedException {

@@ -21,6 +21,7 @@ import regfast.RegfastException.Code;
 import regfast.internal.Checks;
 import regfast.internal.Errors;
 import regfast.internal.exclusive.rules.KeySet;
+import regfast.internal.exclusive.rules.MessageReader;
 import regfast.internal.exclusive.rules.Ranges;
 import regfast.internal.exclusive.rules.Remaining;
 import regfast.internal.ring.Placement;
@@ -164,6 +165,11 @@ public final class AttachedMap<V> {
 
     /** Adds an arriving value, if it can be decoded. */
     void install(byte[] key, byte[] encoded) throws IOException {
+        if (encoded.length > MessageReader.MAX_VALUE_SIZE) {
+            throw new IOException(
+                    "the value has %d bytes, and a map allows %d"
+                            .formatted(encoded.length, MessageReader.MAX_VALUE_SIZE));
+        }
         V value = map.decode(key, encoded);
         Schedule schedule = timers.schedule(key, value, 0);
         entries.install(key, encoded, schedule);

@@ -447,7 +447,7 @@ final class MachineHost implements Host {
 
     /** Writes the entries of a message, and returns whether it may get its end mark. */
     boolean pack(Message message, MessageWriter writer) throws IOException {
-        PackResult result = new Packer(message.envelope, writer, timeout, warnings).pack(store);
+        PackResult result = new Packer(message, writer, timeout, warnings).pack(store);
         synchronized (this) {
             return changeOr(false, () -> machine.packed(message, result));
         }

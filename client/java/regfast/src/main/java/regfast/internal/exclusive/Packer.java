@@ -14,6 +14,7 @@ import regfast.internal.exclusive.rules.Arrival;
 import regfast.internal.exclusive.rules.Envelope;
 import regfast.internal.exclusive.rules.Envelope.Kind;
 import regfast.internal.exclusive.rules.Host;
+import regfast.internal.exclusive.rules.Message;
 import regfast.internal.exclusive.rules.MessageReader;
 import regfast.internal.exclusive.rules.MessageWriter;
 import regfast.internal.exclusive.rules.PackResult;
@@ -23,6 +24,7 @@ import regfast.internal.exclusive.rules.Size;
 /** Writes the entries of one message. Once a write has failed, the message gets no end mark. */
 final class Packer implements Exclusive.Sink {
     private final Envelope envelope;
+    private final boolean defersLargeValues;
     private final MessageWriter out;
     private final Duration flushInterval;
     private final Warnings warnings;
@@ -31,10 +33,12 @@ final class Packer implements Exclusive.Sink {
     private long entryCount;
     private long keyBytes;
     private long valueBytes;
+    private boolean hasUnreadableKeys;
     private boolean isBroken;
 
-    Packer(Envelope envelope, MessageWriter out, Duration timeout, Warnings warnings) {
-        this.envelope = envelope;
+    Packer(Message message, MessageWriter out, Duration timeout, Warnings warnings) {
+        envelope = message.envelope;
+        defersLargeValues = message.defersLargeValues;
         this.out = out;
         this.warnings = warnings;
         flushInterval = timeout.dividedBy(10);
@@ -60,7 +64,10 @@ final class Packer implements Exclusive.Sink {
                     "the store cannot pack its entries", "for " + envelope.receiver.id(), error);
         }
         return new PackResult(
-                hasFailed, new Size(entryCount, keyBytes + valueBytes), Ranges.of(oversized));
+                hasFailed,
+                hasUnreadableKeys,
+                new Size(entryCount, keyBytes + valueBytes),
+                Ranges.of(oversized));
     }
 
     private boolean isFullSample() {
@@ -70,6 +77,29 @@ final class Packer implements Exclusive.Sink {
 
     @Override
     public void add(byte[] key, byte[] value) throws IOException {
+        beginEntry();
+        if (key.length > MessageReader.MAX_KEY_SIZE || value.length > envelope.valueLimit()) {
+            markOversized(key, value.length);
+        } else {
+            out.add(key, value);
+            entryCount++;
+            keyBytes += key.length;
+            valueBytes += value.length;
+        }
+        endEntry();
+    }
+
+    @Override
+    public void leaveOut(byte[] key, Throwable cause) throws IOException {
+        beginEntry();
+        hasUnreadableKeys = true;
+        warnings.rarely(
+                "a key cannot move, because the store has left it out", describe(key), cause);
+        out.markOversized(envelope.keys().placement().position(key));
+        endEntry();
+    }
+
+    private void beginEntry() throws IOException {
         if (isBroken) {
             throw new IOException("an earlier entry of this message has failed");
         }
@@ -78,17 +108,9 @@ final class Packer implements Exclusive.Sink {
         }
         // The flag stays set after any exception, because the application may swallow that.
         isBroken = true;
-        boolean isOversized =
-                key.length > MessageReader.MAX_KEY_SIZE
-                        || value.length > MessageReader.MAX_VALUE_SIZE;
-        if (isOversized) {
-            leaveOut(key, value.length);
-        } else {
-            out.add(key, value);
-            entryCount++;
-            keyBytes += key.length;
-            valueBytes += value.length;
-        }
+    }
+
+    private void endEntry() throws IOException {
         // The receiver must see the progress of a slow store.
         if (nextFlush.hasPassed()) {
             flush();
@@ -101,20 +123,26 @@ final class Packer implements Exclusive.Sink {
         out.flush();
     }
 
-    private void leaveOut(byte[] key, int valueSize) throws IOException {
-        String details =
-                "the key '%s' has %d bytes and its value %d, allowed are %d and %d"
-                        .formatted(
-                                Errors.cleanText(new String(key, UTF_8)),
-                                key.length,
-                                valueSize,
-                                MessageReader.MAX_KEY_SIZE,
-                                MessageReader.MAX_VALUE_SIZE);
-        warnings.rarely(
-                "a key cannot move, because an entry is too large; split its value into several"
-                        + " entries",
-                details,
-                null);
+    private static String describe(byte[] key) {
+        return "the key '%s'".formatted(Errors.cleanText(new String(key, UTF_8)));
+    }
+
+    private void markOversized(byte[] key, int valueSize) throws IOException {
+        if (envelope.kind == Kind.TRANSFER && !defersLargeValues) {
+            String details =
+                    "%s has %d bytes and its value %d, allowed are %d and %d"
+                            .formatted(
+                                    describe(key),
+                                    key.length,
+                                    valueSize,
+                                    MessageReader.MAX_KEY_SIZE,
+                                    envelope.valueLimit());
+            warnings.rarely(
+                    "a key cannot move, because an entry is too large; split its value into several"
+                            + " entries",
+                    details,
+                    null);
+        }
         long position = envelope.keys().placement().position(key);
         if (oversized.size() < Arrival.MAX_FAILED_KEYS) {
             oversized.add(position);

@@ -100,7 +100,9 @@ class StoreTest {
         store.pack = pack;
         MessageWriter writer = new MessageWriter(sent, envelope, "");
         Warnings warnings = new Warnings(new MemberLog(Service.builder("web", "a", ":1").build()));
-        PackResult result = new Packer(envelope, writer, Duration.ofHours(1), warnings).pack(store);
+        PackResult result =
+                new Packer(TestMessages.message(envelope), writer, Duration.ofHours(1), warnings)
+                        .pack(store);
         writer.finish();
         return result;
     }
@@ -110,12 +112,22 @@ class StoreTest {
         byte[] key = new byte[MessageReader.MAX_KEY_SIZE + 1];
         long position = Placement.V2.position(key);
         assertEquals(
-                new PackResult(false, Size.NONE, Ranges.of(position, position)),
+                new PackResult(false, false, Size.NONE, Ranges.of(position, position)),
                 pack(Kind.TRANSFER, sink -> sink.add(key, key)));
         MessageReader reader = TestMessages.open(sent.toByteArray(), "");
         assertTrue(reader.next() && reader.isOversized());
         assertEquals(position, reader.position());
         assertEquals(List.of("transfer"), calls);
+    }
+
+    @Test
+    void anUnreadableKeyIsOnlyMarked() throws IOException {
+        assertEquals(
+                new PackResult(false, true, Size.NONE, Ranges.NONE),
+                pack(Kind.TRANSFER, sink -> sink.leaveOut("key", new IOException("a bad block"))));
+        MessageReader reader = TestMessages.open(sent.toByteArray(), "");
+        assertTrue(reader.next() && reader.isOversized());
+        assertEquals(Placement.V2.position("key"), reader.position());
     }
 
     @Test
@@ -128,7 +140,7 @@ class StoreTest {
                     }
                 };
         Size full = new Size(Host.SAMPLE_ENTRIES, 4L * Host.SAMPLE_ENTRIES);
-        assertEquals(new PackResult(false, full, Ranges.NONE), pack(Kind.SAMPLE, many));
+        assertEquals(new PackResult(false, false, full, Ranges.NONE), pack(Kind.SAMPLE, many));
         assertEquals("copy", calls.get(0));
         assertEquals(Host.SAMPLE_ENTRIES, Collections.frequency(calls, "added"));
     }

@@ -102,6 +102,7 @@ final class Answering {
         Recovery.Claim claim = machine.recovery.claim(offer.askedKeys);
         Envelope answer = new Envelope(Kind.ANSWER, offer.number, Ranges.NONE);
         answer.echoedNonce = offer.nonce;
+        answer.set(Flag.ALLOWS_LARGE_VALUES, true);
         answer.claimedKeys = claim.keys();
         answer.coverageMillis = claim.coverageMillis();
         if (!in.expectedKeys.isEmpty() && timers.now >= machine.receiveAgainAt) {

@@ -44,13 +44,19 @@ final class Batches {
         this.machine = machine;
     }
 
-    /** Returns further keys to stop. Failed batches come last, so they hold up no other key. */
+    /**
+     * Returns further keys to stop. Failed batches and large keys come last, so they hold up no
+     * other key.
+     */
     Ranges takeNextBatch(Outbound out) {
         Ranges failed = Ranges.unionOf(out.failedBatches, batch -> batch);
-        Ranges untried = out.pendingKeys.minus(out.stoppedKeys).minus(failed);
+        Ranges untried = out.pendingKeys.minus(out.stoppedKeys).minus(out.largeKeys).minus(failed);
         boolean hasOnlyFailedBatches = untried.isEmpty() && !out.failedBatches.isEmpty();
         if (hasOnlyFailedBatches && machine.timers.isDue(out.backoffUntil)) {
             return out.failedBatches.remove(0);
+        }
+        if (untried.isEmpty()) {
+            return out.largeKeys.minus(out.stoppedKeys).prefix(0);
         }
         if (machine.options.batchBudget() == 0 && !out.limitsEntries) {
             return untried;
@@ -118,6 +124,7 @@ final class Batches {
      */
     static void trimBatches(Outbound out) {
         out.stoppedKeys = out.stoppedKeys.intersect(out.pendingKeys);
+        out.largeKeys = out.largeKeys.intersect(out.pendingKeys);
         if (out.pendingKeys.isEmpty()) {
             out.batchShare = 0;
             out.limitsEntries = false;

@@ -30,7 +30,9 @@ public final class Envelope {
         WANTS_SAMPLE(8),
         IS_ACCEPTED(16),
         /** The sender of an offer is not listed as running, but could take keys. */
-        IS_STANDBY(32);
+        IS_STANDBY(32),
+        /** An answer's sender reads large values, or a transfer may have some. */
+        ALLOWS_LARGE_VALUES(64);
 
         private final int bit;
 
@@ -106,6 +108,12 @@ public final class Envelope {
 
     void set(Flag flag, boolean isSet) {
         flags = isSet ? flags | flag.bit : flags & ~flag.bit;
+    }
+
+    /** Returns the size of the largest value that the message may have. */
+    public int valueLimit() {
+        boolean isLarge = kind == Kind.TRANSFER && has(Flag.ALLOWS_LARGE_VALUES);
+        return isLarge ? MessageReader.MAX_LARGE_VALUE_SIZE : MessageReader.MAX_VALUE_SIZE;
     }
 
     /** Returns the keys whose entries follow. */

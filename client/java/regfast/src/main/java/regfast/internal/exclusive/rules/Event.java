@@ -6,6 +6,9 @@ public enum Event {
     SENT("keys have been handed over"),
     RECEIVED("keys have been received"),
     KEPT_IN_DOUBT("a transfer has no outcome, so its entries are kept but not served"),
+    KEPT_FROM_PLAIN_MEMBER(
+            "the new owner of some keys has no exclusive handover, so their entries are kept here"
+                    + " but not served"),
     AWAITS_MAJORITY(
             "keys wait until this member reaches a current registry, which needs a majority of the"
                     + " registries; run regfast doctor"),

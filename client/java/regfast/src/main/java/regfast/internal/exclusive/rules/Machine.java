@@ -257,7 +257,7 @@ public final class Machine {
         }
         advance(now);
         View previous = view;
-        view = next;
+        view = mustIgnore(next.ring()) ? next.withoutRing() : next;
         Listing self = self();
         if (self.pointsDigest() != previous.find(options.self()).pointsDigest()) {
             steadiness.steadySince = now;
@@ -280,6 +280,15 @@ public final class Machine {
             recovery.findOrphans(previous);
         }
         hasSeenRing = true;
+    }
+
+    /**
+     * Plain members decide the placement only while no exclusive one is listed, which must not cost
+     * any entries.
+     */
+    private boolean mustIgnore(Arcs ring) {
+        boolean mayHaveEntries = !keys.stored.isEmpty() && !options.isStateless();
+        return mayHaveEntries && !ring.isEmpty() && ring.placement() != placement && ring.isPlain();
     }
 
     private void updatePeers() {

@@ -13,6 +13,7 @@ import java.util.List;
 public final class MessageReader {
     public static final int MAX_KEY_SIZE = 65264;
     public static final int MAX_VALUE_SIZE = 16 << 20;
+    static final int MAX_LARGE_VALUE_SIZE = 1 << 30;
     static final int MAGIC = 0x32484652; // These bytes spell "RFH2".
     static final int END_MARK = -1;
     static final int OVERSIZED_MARK = -2;
@@ -45,6 +46,10 @@ public final class MessageReader {
 
     /** Reads an entry or the mark of an oversized one, or returns false at the end mark. */
     public boolean next() throws IOException {
+        return next(true);
+    }
+
+    private boolean next(boolean isWanted) throws IOException {
         key = null;
         value = null;
         int keySize = Frames.readInt(in);
@@ -58,7 +63,11 @@ public final class MessageReader {
             return true;
         }
         checkSize(keySize, MAX_KEY_SIZE);
-        checkSize(valueSize, MAX_VALUE_SIZE);
+        checkSize(valueSize, envelope.valueLimit());
+        if (!isWanted) {
+            in.skipNBytes((long) keySize + valueSize);
+            return true;
+        }
         key = Frames.read(in, keySize);
         value = Frames.read(in, valueSize);
         position = envelope.placement.position(key);
@@ -82,8 +91,9 @@ public final class MessageReader {
         return value;
     }
 
+    /** Reads up to the end mark, and keeps no value in memory. */
     public void skipEntries() throws IOException {
-        while (next()) {
+        while (next(false)) {
             // Reading the entries checks their frames.
         }
     }

@@ -41,7 +41,9 @@ final class Offering {
         envelope.nonce = peer.ownNonce;
         envelope.timestamp = machine.nextTimestamp();
         envelope.set(Flag.IS_LEAVING, machine.leaving.isLeaving);
-        Message message = new Message(envelope, address, timers.now + timeout);
+        boolean defersLargeValues =
+                peer.out.readsLargeValues && !envelope.has(Flag.ALLOWS_LARGE_VALUES);
+        Message message = new Message(envelope, address, defersLargeValues, timers.now + timeout);
         timers.wakeBy(message.deadline);
         machine.host.send(message);
         return message;
@@ -193,6 +195,7 @@ final class Offering {
         out.isAuthenticated = true;
         out.hasAccepted = isAccepted && answer.number > out.withdrawnThrough;
         out.awaitedKeys = answer.awaitedKeys;
+        out.readsLargeValues = answer.has(Flag.ALLOWS_LARGE_VALUES);
         if (!isAccepted) {
             // The peer takes no keys at all now, so the failed batches are no worse than the rest.
             out.failedBatches.clear();

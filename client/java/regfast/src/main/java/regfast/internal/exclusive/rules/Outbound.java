@@ -59,6 +59,12 @@ final class Outbound {
     /** These keys have requests that wait at the peer. */
     Ranges awaitedKeys = Ranges.NONE;
 
+    /** Says that the last answer allows large values. */
+    boolean readsLargeValues;
+
+    /** These pending keys have a large value. Each follows in a transfer of its own. */
+    Ranges largeKeys = Ranges.NONE;
+
     Recovery.Question question = new Recovery.Question();
 
     /**
@@ -146,5 +152,18 @@ final class Outbound {
             return !lastOfferKeys.covers(keys);
         }
         return !keys.equals(lastOfferKeys);
+    }
+
+    /**
+     * Returns whether a transfer of some keys should allow large values. It then has no other keys,
+     * so that those share neither its time nor its failure.
+     */
+    boolean areLarge(Ranges keys) {
+        return readsLargeValues && !keys.isEmpty() && largeKeys.covers(keys);
+    }
+
+    boolean isSendingLargeValues() {
+        return entriesMessage != null
+                && entriesMessage.envelope.has(Envelope.Flag.ALLOWS_LARGE_VALUES);
     }
 }

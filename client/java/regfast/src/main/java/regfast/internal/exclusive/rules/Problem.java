@@ -54,8 +54,8 @@ public record Problem(Cause cause, String text) {
                 "pack: this member cannot pack the entries for PEER; see its log, and undo the move"
                         + " or pin the key to this member"),
         OVERSIZED(
-                "oversized: an entry for PEER exceeds 16 MiB; undo the move or pin its key to this"
-                        + " member, and split the value"),
+                "oversized: an entry for PEER exceeds 1 GiB, or 16 MiB if that member has regfast"
+                        + " 0.7; undo the move or pin its key to this member, and split the value"),
         KEYS_ARE_BUSY(
                 "busy: keys for PEER wait for requests that do not end; end those, or undo the"
                         + " move"),
@@ -64,7 +64,10 @@ public record Problem(Cause cause, String text) {
                         + " keeps failing; see this member's log"),
         INCOMPATIBLE(
                 "version: PEER states no version of the handover protocol, so no keys move to or"
-                        + " from it; stop it, or upgrade its library");
+                        + " from it; stop it, or upgrade its library"),
+        PLAIN_OWNER(
+                "not_exclusive: PEER has no exclusive handover, so it serves keys without their"
+                        + " entries, which wait here; stop it, or turn its handover on");
 
         private final String text;
 

@@ -210,6 +210,9 @@ public final class Status {
         if (peer.version == Version.UNKNOWN) {
             return Cause.INCOMPATIBLE;
         }
+        if (peer.version == Version.NONE) {
+            return Cause.PLAIN_OWNER;
+        }
         if (out.lastFailure != null) {
             return out.lastFailure;
         }

@@ -4,6 +4,7 @@ package regfast.internal.exclusive.rules;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
+import regfast.internal.exclusive.rules.Envelope.Flag;
 import regfast.internal.exclusive.rules.Envelope.Kind;
 import regfast.internal.exclusive.rules.Listing.Version;
 import regfast.internal.exclusive.rules.Outbound.SendPhase;
@@ -44,6 +45,12 @@ final class Transferring {
         boolean mayBeComplete;
 
         long entryCount;
+
+        /**
+         * These keys were left out because of their size. A transfer that allows large values may
+         * carry them.
+         */
+        Ranges largeKeys = Ranges.NONE;
 
         /**
          * The failure is null unless this member has seen a reason why keys may not be taken. It
@@ -175,16 +182,42 @@ final class Transferring {
     }
 
     /**
-     * Drops the keys for a plain member, which serves them without waiting for their entries. The
-     * keys for a member with an unknown version stay pending, because that member gets no offers.
+     * Leaves the keys for a plain member pending, like those for one with an unknown version,
+     * because neither gets offers. A plain member serves its keys without their entries, so a cache
+     * must drop them.
      */
     private void assignToOwner(Peer peer, Ranges keys) {
-        if (peer.version == Version.NONE) {
+        boolean isPlain = peer.version == Version.NONE;
+        if (isPlain && machine.options.isStateless()) {
             machine.status.reportLoss(keys, Event.LOST_TO_PLAIN_MEMBER, peer);
             machine.keys.drop(keys);
             return;
         }
         peer.out.pendingKeys = keys;
+        if (isPlain) {
+            yieldToPlainMember(peer, keys.intersect(machine.keys.authoritative));
+        }
+    }
+
+    /**
+     * Puts keys in doubt. An unused key with a request is only stopped, because a key in doubt
+     * cannot record the use.
+     */
+    private void yieldToPlainMember(Peer peer, Ranges keys) {
+        if (keys.isEmpty()) {
+            return;
+        }
+        peer.out.stoppedKeys = keys;
+        machine.keys.updateServedKeys();
+        Ranges busy = machine.host.busy(keys);
+        machine.keys.applyUses();
+        peer.out.stoppedKeys = busy.intersect(machine.keys.labels.where(Label::isUnused));
+        Ranges yielded = keys.minus(peer.out.stoppedKeys);
+        if (!yielded.isEmpty()) {
+            long timestamp = machine.nextTimestamp();
+            machine.keys.relabel(yielded, label -> label.asInDoubt(timestamp));
+            machine.host.log(Event.KEPT_FROM_PLAIN_MEMBER, peer, yielded);
+        }
     }
 
     private void startMessages() {
@@ -227,6 +260,11 @@ final class Transferring {
             return;
         }
         Ranges drained = out.stoppedKeys.minus(busy);
+        // A host may need memory for the whole of a large value.
+        if (out.areLarge(drained)
+                && machine.peers.stream().anyMatch(other -> other.out.isSendingLargeValues())) {
+            return;
+        }
         out.stoppedKeys = busy;
         out.isDraining = false;
         if (!drained.isEmpty()) {
@@ -252,7 +290,9 @@ final class Transferring {
         long number = machine.nextMessageNumber();
         Envelope envelope = new Envelope(Kind.TRANSFER, number, keys);
         envelope.labels = machine.keys.labels.within(keys);
+        envelope.set(Flag.ALLOWS_LARGE_VALUES, out.areLarge(keys));
         sendEntries(peer, envelope);
+        out.largeKeys = out.largeKeys.minus(keys);
         out.pendingKeys = out.pendingKeys.minus(keys);
         out.lastTransferNumber = number;
         out.transfer = new Transfer(envelope);
@@ -280,13 +320,21 @@ final class Transferring {
             transfer.failure = Cause.PACK_FAILS;
             return false;
         }
-        if (!result.oversized().isEmpty()) {
+        if (result.hasUnreadableKeys()) {
+            transfer.failure = Cause.PACK_FAILS;
+        } else if (!result.oversized().isEmpty()) {
             transfer.failure = Cause.OVERSIZED;
+        }
+        if (message.defersLargeValues) {
+            transfer.largeKeys = result.oversized();
         }
         transfer.mayBeComplete = true;
         transfer.entryCount = result.size().entries();
-        peer.out.batchShare =
-                machine.batches.nextBatchShare(peer.out, transfer.keys, result.size());
+        // A large key predicts nothing about the others.
+        if (!message.envelope.has(Flag.ALLOWS_LARGE_VALUES)) {
+            peer.out.batchShare =
+                    machine.batches.nextBatchShare(peer.out, transfer.keys, result.size());
+        }
         return true;
     }
 
@@ -350,6 +398,8 @@ final class Transferring {
             machine.host.log(Event.SENT, peer, taken);
         }
         Ranges rest = transfer.keys.minus(taken);
+        out.largeKeys = out.largeKeys.union(rest.intersect(transfer.largeKeys));
+        rest = rest.minus(transfer.largeKeys);
         if (rest.isEmpty()) {
             return;
         }
@@ -398,7 +448,9 @@ final class Transferring {
      * record that its entries were deleted, without which older ones could return.
      */
     private boolean hasState(Transfer transfer) {
-        if (transfer.entryCount > 0 || transfer.failure == Cause.OVERSIZED) {
+        if (transfer.entryCount > 0
+                || transfer.failure == Cause.OVERSIZED
+                || transfer.failure == Cause.PACK_FAILS) {
             return true;
         }
         Ranges used = machine.keys.labels.where(label -> label.generation() != 0);

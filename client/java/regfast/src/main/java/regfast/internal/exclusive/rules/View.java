@@ -16,6 +16,10 @@ public record View(boolean isCurrent, String ownAddress, Map<String, Listing> me
         return !ring.isEmpty();
     }
 
+    View withoutRing() {
+        return new View(isCurrent, ownAddress, members, Arcs.EMPTY);
+    }
+
     Listing find(Name name) {
         Listing listed = members.getOrDefault(name.id(), Listing.NONE);
         return listed.name().equals(name) ? listed : Listing.NONE;

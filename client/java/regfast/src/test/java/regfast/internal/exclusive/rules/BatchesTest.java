@@ -75,7 +75,7 @@ class BatchesTest {
                             (long) (keys.share() * total.entries()),
                             (long) (keys.share() * total.bytes()));
             machine.transferring.packed(
-                    peer.out.entriesMessage, new PackResult(false, size, Ranges.NONE));
+                    peer.out.entriesMessage, new PackResult(false, false, size, Ranges.NONE));
             machine.transferring.finishTransfer(peer, keys);
         }
         return moved;

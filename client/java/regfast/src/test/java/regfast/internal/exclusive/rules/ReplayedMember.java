@@ -141,9 +141,10 @@ final class ReplayedMember {
 
     private void packed(Message message) {
         boolean hasFailed = call.readBoolean();
+        boolean hasUnreadableKeys = call.readBoolean();
         Size size = call.readSize();
         Ranges oversized = call.readRanges();
-        var packing = new PackResult(hasFailed, size, oversized);
+        var packing = new PackResult(hasFailed, hasUnreadableKeys, size, oversized);
         boolean mayEnd = machine.packed(message, packing);
         results.add(mayEnd);
     }

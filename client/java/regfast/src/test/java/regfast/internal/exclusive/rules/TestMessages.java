@@ -20,6 +20,10 @@ public final class TestMessages {
         return envelope;
     }
 
+    public static Message message(Envelope envelope) {
+        return new Message(envelope, "b:1", false, 0);
+    }
+
     public static MessageReader open(byte[] message, String... secrets) throws IOException {
         return new MessageReader(new ByteArrayInputStream(message), List.of(secrets));
     }
