@@ -44,6 +44,7 @@ class Shell:
             "NO_COLOR": 1,
             "TERM": "xterm",
             "no_proxy": "*",
+            "HANDOVER_SECRET": None,  # A page must set it itself.
         }
         self.bash = cluster.start(
             *wrapper, "bash", name="shell", host=host or cluster.host(), stdin=subprocess.PIPE, env=environment
