@@ -470,7 +470,7 @@ def test_state_under_a_foreign_key_is_reported_and_fails_the_stop(group):
 @pytest.mark.realtime
 def test_an_oversized_key_fires_the_alert(group):
     first, _, _ = start_pair(group, *CARRY)
-    fill(first, {max(ask_server(first)["notes"]): "x" * (17 << 20)})
+    set_fault(first, f"GET=huge&key={quote(max(ask_server(first)['notes']))}")
     group.registry.regfast("drain", "rooms", "a")
     await_problem(group, "a", "oversized")
     until(lambda: first.metric("stuck_keys") == first.metric("handover_problem") == 1)

@@ -3,8 +3,11 @@
 
 POST /notes appends to the key's text, and returns it. PUT /fault?WHAT=HOW makes `list`, `GET`, `PUT`, `DELETE` or `health`
 fail by `error`, `garbage` or `hang`. With `late`, they succeed once the fault is removed, and so does POST /slow-notes with
-`write=late`. With `key=PREFIX`, the state's hooks fail only for those keys. With `save=SECONDS`, the server needs that long
-to exit. Other paths are in `Handler.serve`.
+`write=late`. GET also fails by `missing` and `huge`. With `pace=SECONDS`, a state takes that long to send or to receive, and is
+sent without a length. With `key=PREFIX`, the faults of the state's hooks apply only to those keys. With `save=SECONDS`, the
+server needs that long to exit.
+
+Other paths are in `Handler.serve`.
 """
 
 import contextlib
@@ -25,6 +28,12 @@ def listen(host):
     """Opens the server's port at a further address."""
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     return socket.create_server((host, int(sys.argv[1])), family=family)
+
+
+def paced_pieces(size, seconds, count=100):
+    for number in range(count if size else 0):
+        time.sleep(seconds / count)
+        yield size * number // count, size * (number + 1) // count
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -52,9 +61,17 @@ class Handler(BaseHTTPRequestHandler):
             time.sleep(0.1)
         if fault == "late":
             return False
-        if fault:
-            self.reply(*((200, "Welcome") if fault == "garbage" else (500, "[]")))
+        if fault == "huge":
+            self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n" % (2 << 30))
+        elif fault:
+            self.reply(*{"garbage": (200, "Welcome"), "missing": (404, "")}.get(fault, (500, "[]")))
         return fault
+
+    def send_slowly(self, state, seconds):
+        self.wfile.write(b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n")
+        for start, end in paced_pieces(len(state), seconds):
+            self.wfile.write(state[start:end])
+        self.close_connection = True
 
     def stream(self, piece, pause):
         self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n")
@@ -76,14 +93,20 @@ class Handler(BaseHTTPRequestHandler):
     def serve(self):
         url = urlsplit(self.path)
         query, key = dict(parse_qsl(url.query)), unquote(self.headers.get("Regfast-Proxy-Key", ""))
-        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        is_affected = query.get("key", "").startswith(faults.get("key", ""))
+        pace = float(faults["pace"]) if is_affected and "pace" in faults and url.path == "/.regfast/state" else None
+        size = int(self.headers.get("Content-Length", 0))
+        if pace:
+            body = b"".join(self.rfile.read(end - start) for start, end in paced_pieces(size, pace))
+        else:
+            body = self.rfile.read(size)
         fault_names = {
             "/.regfast/keys": "list",
             "/.regfast/state": self.command,
             "/health": "health",
             "/slow-notes": "write",
         }
-        if query.get("key", "").startswith(faults.get("key", "")) and self.fails(fault_names.get(url.path)):
+        if is_affected and self.fails(fault_names.get(url.path)):
             return
         match self.command, url.path:
             case "POST", "/notes" | "/slow-notes":
@@ -96,6 +119,8 @@ class Handler(BaseHTTPRequestHandler):
                 self.reply(200 if key in notes else 404, notes.get(key, ""))
             case "GET", "/.regfast/keys":
                 self.reply(200, json.dumps(list(notes)))
+            case "GET", "/.regfast/state" if pace is not None:
+                self.send_slowly(notes[query["key"]].encode(), pace)
             case "GET", "/.regfast/state":
                 self.reply(200 if query["key"] in notes else 404, notes.get(query["key"], ""))
             case "PUT", "/.regfast/state":
