@@ -43,6 +43,34 @@ def helper(regfast, build, monkeypatch):
     return pytest.importorskip("regfast.testing")
 
 
+def test_a_map_keeps_and_a_cache_drops_the_keys_of_a_plain_owner(regfast, cluster, new_map):
+    registries = [cluster.registry("-allow-leases") for _ in range(2)]
+    counts = new_map()
+    Member(regfast, cluster, registries[0], "a", map=counts)
+    cache = Member(regfast, cluster, registries[1], "a", pack=None, install=None).fill(b"cached")
+    for key in KEYS:
+        counts.update(key, increment)
+    for registry in registries:
+        registry.put("counters", "plain")
+    kept = {key for key in KEYS if registries[0].get(f"/v1/match/counters/{key.decode()}")["id"] == "a"}
+    until(lambda: set(counts.keys()) == set(cache.entries) == kept, "neither serves the keys of the plain member")
+    assert 0 < len(kept) < len(KEYS)
+    registries[0].regfast("drain", "counters", "plain")
+    until(lambda: len(set(counts.keys())) == len(KEYS), "the map serves all keys again")
+    assert {counts.get(key) for key in KEYS} == {1}
+
+
+def test_a_map_refuses_a_large_value_that_arrives(start, new_map):
+    a = start("a").fill(b"1")
+    b = start("b", map=new_map(bytes, bytes)).await_keys()
+    until(lambda: a.state.status.pending_share == 0)
+    large = next(iter(a.entries))
+    a.entries[large] = [bytes((16 << 20) + 1)]
+    a.registration.set_weight(0)
+    until(lambda: list(a.entries) == [large] and b.state.status.messages_failed > 0, "only the large value is left")
+    assert len(set(b.map.keys())) == len(KEYS) - 1
+
+
 def test_positions_and_ranges(regfast):
     for entry in VECTORS["entries"]:
         assert {name: f"{regfast.position(name, entry['key']):016x}" for name in ("v2", "crc32")} == entry["positions"]

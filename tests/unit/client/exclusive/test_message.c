@@ -12,7 +12,7 @@
 #include "client/c/regfast.h"
 #include "core/base/assert.h"
 
-enum { VECTORS_COUNT = 6, TRANSFER_VECTOR = 4 };
+enum { VECTORS_COUNT = 7, TRANSFER_VECTOR = 4 };
 
 static json_t *vectors;
 
@@ -74,7 +74,8 @@ static void assert_exchange_fields(const struct rf_handover_envelope *envelope,
     assert_int_equal(envelope->coverage_ms, number_of(vector, "coverage"));
     assert_int_equal(envelope->is_leaving | envelope->has_message_ended << 1 |
                          envelope->is_fallback << 2 | envelope->wants_sample << 3 |
-                         envelope->is_accepted << 4 | envelope->is_standby << 5,
+                         envelope->is_accepted << 4 | envelope->is_standby << 5 |
+                         envelope->allows_large_values << 6,
                      number_of(vector, "flags"));
     assert_set(envelope->asked_keys, vector, "asked");
     assert_set(envelope->claimed_keys, vector, "claimed");
