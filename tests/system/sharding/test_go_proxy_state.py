@@ -7,7 +7,9 @@ from urllib.parse import quote
 
 import pytest
 from harness import until
+from harness.go import go
 from harness.proxy import NOTES, build_proxy, request
+from harness.releases import release_tree
 from notes_lab import (
     CARRY,
     KEYS,
@@ -154,3 +156,22 @@ def test_a_hook_that_keeps_sending_or_receiving_does_not_time_out(proxies, side,
     assert hand_over(proxies, sidecars[0]) == 0
     has_arrived = ask_server(sidecars[1])["notes"] == notes
     assert has_arrived
+
+
+@pytest.mark.full
+def test_a_large_state_waits_until_its_receiver_is_upgraded(proxies, tmp_path):
+    notes = {"small": "1", "large": "x" * (17 * MIB)}
+    first = proxies.join("a", *CARRY, *SHORT_LIMIT, server=NOTES)
+    fill(first, notes)
+    new_proxy, proxies.program = proxies.program, tmp_path / "old-proxy"
+    go("build", "-o", proxies.program, cwd=release_tree("0.7.0") / "client/go/cmd/regfast-proxy")
+    old = proxies.sidecar("b", *CARRY, *SHORT_LIMIT, server=NOTES)
+    proxies.registry.await_state("rooms", "b", "alive")
+    proxies.registry.regfast("drain", "rooms", "a")
+    await_problem(proxies, "a", "oversized")
+    assert ask_server(old)["notes"] == {"small": "1"}
+    proxies.program = new_proxy
+    upgraded = proxies.sidecar("c", *CARRY, *SHORT_LIMIT, server=NOTES)
+    proxies.registry.await_state("rooms", "c", "alive")
+    old.stop()
+    until(lambda: ask_server(upgraded)["notes"] == notes, "all state has arrived")
