@@ -6,6 +6,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Function;
+import java.util.regex.Pattern;
 import org.springframework.boot.context.properties.ConfigurationProperties;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 import org.springframework.boot.context.properties.source.InvalidConfigurationPropertyValueException;
@@ -90,6 +91,12 @@ record RegfastProperties(
         }
     }
 
+    /** The keys from such a header must appear in no log. */
+    private static final Pattern CREDENTIAL_HEADER =
+            Pattern.compile(
+                    "(?i)auth|cookie|credential|jwt|passw|secret|sess|token"
+                            + "|(api|access|subscription).?key|(^|[^a-z])sid$");
+
     RegfastProperties {
         if (!keyHeader.matches("[A-Za-z0-9_-]+")) {
             throw invalid("regfast.key-header", keyHeader, "must be the name of an HTTP header");
@@ -108,6 +115,9 @@ record RegfastProperties(
                     "regfast.registries",
                     addresses,
                     "list the registries, as in 10.0.0.1,10.0.0.2, or set regfast.enabled=false");
+        }
+        if (CREDENTIAL_HEADER.matcher(keyHeader).find()) {
+            System.setProperty("regfast.hide-keys", "true");
         }
         Client.Builder builder = checked("regfast.registries", addresses, Client::builder);
         if ("system".equals(ca)) {

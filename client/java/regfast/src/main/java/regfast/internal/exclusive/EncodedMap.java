@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.time.Duration;
@@ -21,7 +19,7 @@ import regfast.ExclusiveMap;
 import regfast.Keys;
 import regfast.RegfastException;
 import regfast.RegfastException.Code;
-import regfast.internal.Errors;
+import regfast.internal.KeyText;
 import regfast.internal.exclusive.rules.MessageReader;
 
 /** The store behind an {@link ExclusiveMap}, with the application's functions. */
@@ -114,7 +112,7 @@ public final class EncodedMap<V> implements Exclusive.Store {
     }
 
     static String describe(byte[] key) {
-        return "the key '" + Errors.cleanText(new String(key, UTF_8)) + "'";
+        return "the key '" + KeyText.of(key) + "'";
     }
 
     /** Gives the decoder a copy of the bytes, because it may keep and change them. */

@@ -9,7 +9,7 @@ import java.util.concurrent.TimeUnit;
 import regfast.RegfastException;
 import regfast.RegfastException.Code;
 import regfast.internal.Deadline;
-import regfast.internal.Errors;
+import regfast.internal.KeyText;
 
 /** Has a lock for each key that is being written. */
 final class KeyLocks {
@@ -81,14 +81,14 @@ final class KeyLocks {
         if (lock.owner == Thread.currentThread()) {
             throw new IllegalStateException(
                     "the key '%s' is written within its own update; return the value instead"
-                            .formatted(Errors.cleanText(key)));
+                            .formatted(KeyText.of(key)));
         }
         boolean isLocked = tryLock(lock, Deadline.after(timeout));
         if (!isLocked) {
             throw new RegfastException(
                     Code.UNAVAILABLE,
                     "other updates of the key '%s' have taken %d ms; keep them short"
-                            .formatted(Errors.cleanText(key), timeout.toMillis()));
+                            .formatted(KeyText.of(key), timeout.toMillis()));
         }
         lock.owner = Thread.currentThread();
     }

@@ -3,7 +3,6 @@ package regfast.internal.exclusive;
 
 import static java.lang.System.Logger.Level.INFO;
 import static java.lang.System.Logger.Level.WARNING;
-import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.IOException;
 import java.security.SecureRandom;
@@ -31,6 +30,7 @@ import regfast.RegfastException.Code;
 import regfast.Service;
 import regfast.internal.Deadline;
 import regfast.internal.Errors;
+import regfast.internal.KeyText;
 import regfast.internal.Threads;
 import regfast.internal.exclusive.rules.Arrival;
 import regfast.internal.exclusive.rules.BeginResult;
@@ -433,7 +433,7 @@ final class MachineHost implements Host {
             store.install(entry.key(), entry.value());
             return true;
         } catch (Exception | Error e) {
-            String key = Errors.cleanText(new String(entry.key(), UTF_8));
+            String key = KeyText.of(entry.key());
             String details = "the key '" + key + "' from " + entry.envelope().sender.id();
             warnings.rarely("the store cannot install an entry", details, e);
             return false;

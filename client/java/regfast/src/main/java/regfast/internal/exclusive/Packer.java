@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
 import java.io.IOException;
 import java.time.Duration;
 import java.util.HashSet;
 import java.util.Set;
 import regfast.Exclusive;
 import regfast.internal.Deadline;
-import regfast.internal.Errors;
+import regfast.internal.KeyText;
 import regfast.internal.exclusive.rules.Arrival;
 import regfast.internal.exclusive.rules.Envelope;
 import regfast.internal.exclusive.rules.Envelope.Kind;
@@ -124,7 +122,7 @@ final class Packer implements Exclusive.Sink {
     }
 
     private static String describe(byte[] key) {
-        return "the key '%s'".formatted(Errors.cleanText(new String(key, UTF_8)));
+        return "the key '%s'".formatted(KeyText.of(key));
     }
 
     private void markOversized(byte[] key, int valueSize) throws IOException {

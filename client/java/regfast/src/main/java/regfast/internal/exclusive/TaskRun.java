@@ -12,7 +12,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.stream.Stream;
 import regfast.Admission;
 import regfast.KeyTask;
-import regfast.internal.Errors;
+import regfast.internal.KeyText;
 
 /**
  * One run of a task. It has its own thread, so that the interrupt for a key that has to move is
@@ -29,7 +29,7 @@ final class TaskRun {
     private volatile Throwable failure;
 
     TaskRun(String key, KeyTask task) {
-        thread = new Thread(() -> call(task), "regfast-task " + Errors.cleanText(key));
+        thread = new Thread(() -> call(task), "regfast-task " + KeyText.of(key));
     }
 
     boolean wasCanceled() {

@@ -10,6 +10,7 @@ import regfast.KeyTask;
 import regfast.internal.Checks;
 import regfast.internal.Deadline;
 import regfast.internal.Errors;
+import regfast.internal.KeyText;
 import regfast.internal.handover.MemberLog;
 
 /** Runs the application's tasks while their keys are served, and restarts them. */
@@ -67,7 +68,7 @@ final class TaskSupervisor {
         log.log(
                 System.Logger.Level.ERROR,
                 "a task has failed, and will be started again (the key '%s')"
-                        .formatted(Errors.cleanText(key)),
+                        .formatted(KeyText.of(key)),
                 error);
     }
 }

@@ -17,6 +17,7 @@ import regfast.Service;
 import regfast.Subscription;
 import regfast.internal.Durations;
 import regfast.internal.Errors;
+import regfast.internal.KeyText;
 import regfast.internal.Names;
 import regfast.internal.Task;
 import regfast.internal.Threads;
@@ -184,10 +185,7 @@ public final class LoadReporter {
             Threads.LOG.log(
                     System.Logger.Level.INFO,
                     "the largest key of %s is \"%s\", with %d %% of its load"
-                            .formatted(
-                                    service.id(),
-                                    Errors.cleanText(largest.key()),
-                                    largest.percent()));
+                            .formatted(service.id(), KeyText.of(largest.key()), largest.percent()));
         }
     }
 
