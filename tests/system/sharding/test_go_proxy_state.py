@@ -85,6 +85,11 @@ def start_holder(proxies, notes, *options):
     return first, second
 
 
+def start_move(proxies):
+    proxies.registry.regfast("undrain", "rooms", "b")
+    proxies.registry.regfast("drain", "rooms", "a")
+
+
 def hand_over(proxies, sidecar):
     """Returns the exit status."""
     proxies.registry.regfast("undrain", "rooms", "b")
@@ -106,8 +111,7 @@ def test_unreadable_keys_take_no_others_with_them(proxies, fault):
 def test_an_unreadable_key_is_reported_and_moves_later(proxies):
     first, second = start_holder(proxies, SOUND | BAD, *SHORT_LIMIT)
     set_fault(first, "GET=error&key=bad")
-    proxies.registry.regfast("undrain", "rooms", "b")
-    proxies.registry.regfast("drain", "rooms", "a")
+    start_move(proxies)
     await_problem(proxies, "a", "pack")
     until(lambda: ask_server(first)["notes"] == BAD, "the sound keys have moved")
     first.wait_for("key=bad-.*the status is 500")
@@ -137,8 +141,7 @@ def test_a_large_state_moves_in_little_more_memory_than_its_size(proxies, tmp_pa
     first, second = start_holder(proxies, {"small": "1", "large": state})
     set_fault(first, fault)
     before = [peak_memory(sidecar) for sidecar in (first, second)]
-    proxies.registry.regfast("undrain", "rooms", "b")
-    proxies.registry.regfast("drain", "rooms", "a")
+    start_move(proxies)
     until(lambda: request(first.server_port, "GET", "/.regfast/keys")[1] == "[]", "the state moves")
     has_arrived = request(second.server_port, "GET", "/.regfast/state?key=large")[1] == state
     assert has_arrived
@@ -156,6 +159,26 @@ def test_a_hook_that_keeps_sending_or_receiving_does_not_time_out(proxies, side,
     assert hand_over(proxies, sidecars[0]) == 0
     has_arrived = ask_server(sidecars[1])["notes"] == notes
     assert has_arrived
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("available_mib, short_side", [(10, 0), (60, 1)], ids=["sender", "receiver"])
+def test_a_large_state_waits_for_memory(proxies, cluster, available_mib, short_side):
+    cluster.host()  # skips the test where namespaces are not allowed
+    meminfo, wrapper = cluster.dir / "meminfo", cluster.dir / "wrapper"
+    meminfo.write_text(f"MemAvailable: {available_mib << 10} kB\n")
+    mount = f'mount --bind {meminfo} /proc/meminfo && exec "$0" "$@"'
+    wrapper.write_text(f"""#!/bin/sh\nexec unshare -rm sh -c '{mount}' {proxies.program} "$@"\n""")
+    wrapper.chmod(0o755)
+    proxies.program = wrapper
+    notes = {"small": "1", "large": "x" * (18 * MIB)}
+    first, second = sidecars = start_holder(proxies, notes, *SHORT_LIMIT)
+    start_move(proxies)
+    sidecars[short_side].wait_for("too little memory is available")
+    until(lambda: ask_server(second)["notes"] == {"small": "1"}, "the small key has moved")
+    assert "large" in ask_server(first)["notes"]
+    meminfo.write_text(f"MemAvailable: {1 << 20} kB\n")
+    until(lambda: ask_server(second)["notes"] == notes, "all state has arrived")
 
 
 @pytest.mark.full
