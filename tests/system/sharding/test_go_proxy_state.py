@@ -162,6 +162,18 @@ def test_a_hook_that_keeps_sending_or_receiving_does_not_time_out(proxies, side,
 
 
 @pytest.mark.realtime
+def test_slow_states_outlast_the_changes_of_the_fallback_receiver(proxies):
+    first, *others = (proxies.join(name, *CARRY, *SHORT_LIMIT, server=NOTES) for name in "abcde")
+    assert append(proxies.router(), "1" * 100) == {"1" * 100}
+    assert len(ask_server(first)["notes"]) >= 3
+    set_fault(first, "pace=4")
+    first.terminate()
+    assert first.wait() == 0
+    # A fallback receiver may still be passing a key on.
+    until(lambda: all_notes(*others) == dict.fromkeys(KEYS, "1" * 100), "the others have all the state")
+
+
+@pytest.mark.realtime
 @pytest.mark.parametrize("available_mib, short_side", [(10, 0), (60, 1)], ids=["sender", "receiver"])
 def test_a_large_state_waits_for_memory(proxies, cluster, available_mib, short_side):
     cluster.host()  # skips the test where namespaces are not allowed

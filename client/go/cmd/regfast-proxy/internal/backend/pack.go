@@ -24,6 +24,8 @@ const (
 	maxSilentTimeouts = 2
 	// A call that has hung shortens the first call for each key for this long.
 	hangMemoryTimeouts = 6
+	// The slow states are forgotten when none has been read for this long.
+	slowMemoryTimeouts = 2
 )
 
 // A shortened call gets this part of the timeout.
@@ -69,9 +71,12 @@ func (p *packing) packKey(key string) error {
 	if time.Since(p.answeredAt) >= maxSilentTimeouts*p.timeout {
 		return p.keys.LeaveOut(key, errNotAsked)
 	}
+	if !p.isAlone() && p.slowStates.has(key, slowMemoryTimeouts*p.timeout) {
+		return p.keys.LeaveOut(key, regfast.ErrValueTooLarge)
+	}
 	timeout := p.hangs.timeoutFor(key, p.timeout)
 	err := p.get(stateOf(key), timeout, func(body io.Reader, size int64) error {
-		return readState(p.follow(body), size, p.keys.MaxValueSize(), func(state []byte) error { return p.add(key, state) })
+		return readState(p.follow(key, body), size, p.keys.MaxValueSize(), func(state []byte) error { return p.add(key, state) })
 	})
 	// The end of the transfer or of the member is no failure of the server.
 	if err := errors.Join(p.keys.KeepAlive(), p.ctx.Err()); err != nil {
@@ -94,14 +99,19 @@ func (p *packing) packKey(key string) error {
 	return nil
 }
 
+// isAlone reports whether this is the transfer that a large or slow state gets for itself.
+func (p *packing) isAlone() bool { return p.keys.MaxValueSize() > largeStateSize }
+
 // follow keeps the transfer alive while a state arrives. In a batch it treats a slow state like a large one,
 // which gets a transfer of its own after the others.
-func (p *packing) follow(body io.Reader) io.Reader {
+func (p *packing) follow(key string, body io.Reader) io.Reader {
 	began := time.Now()
-	isAlone := p.keys.MaxValueSize() > largeStateSize
 	return readerFunc(func(buffer []byte) (int, error) {
-		if !isAlone && time.Since(began) > p.timeout {
-			return 0, regfast.ErrValueTooLarge
+		if time.Since(began) > p.timeout {
+			p.slowStates.note(key)
+			if !p.isAlone() {
+				return 0, regfast.ErrValueTooLarge
+			}
 		}
 		if err := p.keys.KeepAlive(); err != nil {
 			return 0, err
@@ -175,6 +185,33 @@ func fill(buffer []byte, body io.Reader) (filled []byte, err error) {
 		err = nil
 	}
 	return buffer[:size], err
+}
+
+// slowStates lets a batch leave out a state at once if it has just been found slow. A key returns to a batch whenever
+// it gets another receiver, and a member that leaves changes its fallback receiver sooner than a batch could find out again.
+type slowStates struct {
+	mu     sync.Mutex
+	lastAt time.Time
+	keys   map[string]bool
+}
+
+func (s *slowStates) has(key string, lifetime time.Duration) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.lastAt) > lifetime {
+		s.keys = nil
+	}
+	return s.keys[key]
+}
+
+func (s *slowStates) note(key string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.keys == nil {
+		s.keys = map[string]bool{}
+	}
+	s.keys[key] = true
+	s.lastAt = time.Now()
 }
 
 // hangs shortens the wait for a state after the hook has hung for another key, because it may do so for many.
