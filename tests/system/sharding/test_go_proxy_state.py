@@ -169,6 +169,7 @@ def test_slow_states_outlast_the_changes_of_the_fallback_receiver(proxies):
     set_fault(first, "pace=4")
     first.terminate()
     assert first.wait() == 0
+    assert "a key that this member does not hold" not in first.log()
     # A fallback receiver may still be passing a key on.
     until(lambda: all_notes(*others) == dict.fromkeys(KEYS, "1" * 100), "the others have all the state")
 
