@@ -112,11 +112,13 @@ static bool has_same_points(const struct rf_member *a, const struct rf_member *b
            rf_text_is_equal(a->placement, b->placement);
 }
 
-/* The vote of an exclusive member decides from when it has joined, even with the weight 0. */
-static bool is_joining_now(const struct rf_member *before, const struct rf_member *after)
+/* The vote of an exclusive member decides from when it has joined or returned, whatever its weight.
+ */
+static bool begins_to_vote(const struct rf_lease_facts *facts, const struct rf_member *member)
 {
-    return rf_member_handover_stage(after) == RF_STAGE_JOINED &&
-           rf_member_handover_stage(before) != RF_STAGE_JOINED;
+    return rf_member_handover_stage(member) == RF_STAGE_JOINED &&
+           (facts->listed == NULL || facts->known == NULL ||
+            rf_member_handover_stage(&facts->known->member) != RF_STAGE_JOINED);
 }
 
 bool rf_lease_has_same_fields(const struct rf_lease *a, const struct rf_lease *b)
@@ -219,7 +221,7 @@ int rf_lease_decide_put(const struct rf_lease_request *request, const struct rf_
         .is_changed = known == NULL || !rf_lease_has_same_fields(known, &lease),
         .skips_sequence = request->sequence > facts->received_sequence + 1,
         .needs_admission = admitted == NULL || !has_same_points(&admitted->member, &lease.member) ||
-                           is_joining_now(&admitted->member, &lease.member),
+                           begins_to_vote(facts, &lease.member),
     };
     return 0;
 }

@@ -54,8 +54,8 @@ struct rf_lease_decision {
      * then learn the new `sequence`, or an older write or a crash report could override it. */
     bool skips_sequence;
 
-    /* The PUT adds a member, or changes its weight or placement. The caller must check it against
-     * the catalog's limits. */
+    /* The PUT adds a member, or changes its weight, its placement or the rank of its vote. The
+     * caller must check it against the catalog. */
     bool needs_admission;
 };
 

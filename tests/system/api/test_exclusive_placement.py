@@ -87,6 +87,11 @@ def test_a_member_without_a_placement_has_the_vote_that_its_group_would_count(cl
         assert_refused(other, "newcomer", "v2", "crc32", meta=JOINING, weight=0)
 
 
+def test_a_member_cannot_change_its_vote(registry):
+    put(registry, "holder", meta=JOINED)
+    assert_refused(registry, "holder", "v2", "crc32", meta=JOINED, placement="crc32", sequence=2)
+
+
 def test_a_member_with_state_returns_beside_a_plain_one(registry):
     """That is what a registry sees that has started empty."""
     put(registry, "plain", placement="crc32")

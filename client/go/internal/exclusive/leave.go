@@ -13,7 +13,7 @@ import (
 type leaving struct {
 	isLeaving bool
 	hasLeft   bool
-	// lastProgressAt is when a peer last took a key, or when leaving began.
+	// lastProgressAt is when a peer last took a key or a part of a large value, or when leaving began.
 	lastProgressAt time.Duration
 	// failingSince is the time of the last progress before transfers began to fail. It is 0 again when a peer takes an entry.
 	failingSince   time.Duration
@@ -96,6 +96,16 @@ func (m *Machine) chooseFallbackReceiver() {
 	m.fallbackChosenAt = m.now
 	if m.fallbackReceiver != nil {
 		m.fallbackReceiver.out.nextOfferAt = 0
+	}
+}
+
+// maxLargeFailures bounds the attempts whose time counts as progress, so that leaving ends if they all fail.
+const maxLargeFailures = 3
+
+// noteArrivingEntries counts the time of a large transfer as progress, because no smaller one could replace it.
+func (m *Machine) noteArrivingEntries(p *peer) {
+	if p.isSentLargeValues() && p.out.failureCount < maxLargeFailures {
+		m.lastProgressAt = m.now
 	}
 }
 

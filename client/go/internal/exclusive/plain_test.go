@@ -44,14 +44,14 @@ func useKeyBesidePlainMember(w *world) {
 	w.check(label.isInDoubt() && label.hasGeneration(), "a key in doubt has forgotten its write")
 }
 
-// showPlainRingOfOtherPlacement shows what a registry lists that knows only a plain member so far.
-func showPlainRingOfOtherPlacement(w *world) {
+// showRingOfOtherPlacement shows what a registry lists that knows only a newcomer with another vote.
+func showRingOfOtherPlacement(w *world) {
 	w.pinAll(w.members[0])
 	w.mark(pinOf(0), w.members[1].ID)
 	w.settle()
 	m := w.members[0]
 	m.lagEnd = w.endOfFault(limit / 2)
-	plain := &member{Name: Name{w.ids[len(w.ids)-1], w.next()}, addr: "plain:1"}
+	plain := &member{Name: Name{w.ids[len(w.ids)-1], w.next()}, addr: "plain:1", version: pick(w, NoHandover, Version2)}
 	m.table = table{plain.ID: {member: plain, state: Running, isHealthy: true, shape: in}, "placement": {mark: "crc32"}}
 	m.observe()
 	w.after(limit/2, nil, m.write)

@@ -70,11 +70,6 @@ type Ring struct {
 	Owners []int32
 }
 
-// isPlain reports whether no member of the ring has the exclusive handover.
-func (r *Ring) isPlain() bool {
-	return !slices.ContainsFunc(r.Members, func(m Member) bool { return m.Version != NoHandover })
-}
-
 type ownedKeys struct {
 	owner Member
 	keys  Set

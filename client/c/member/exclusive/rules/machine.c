@@ -187,13 +187,15 @@ static void change_placement(struct rf_machine *machine, enum rf_placement place
     }
 }
 
-/* Plain members decide the placement only while no exclusive one is listed, which must not cost any
- * entries. */
-static bool must_ignore_ring(const struct rf_machine *machine, const struct rf_ownership *ring)
+/* Others can have chosen another placement while this member's vote was missing, which must not
+ * cost its entries. */
+static bool must_ignore_ring(const struct rf_machine *machine, const struct rf_group_view *view)
 {
     const bool may_have_entries = machine->stored != NULL && !machine->options.is_stateless;
-    return may_have_entries && ring != NULL && ring->placement != machine->placement &&
-           rf_ownership_is_plain(ring);
+    const bool is_other_placement =
+        view->ring != NULL && view->ring->placement != machine->placement;
+    return may_have_entries && is_other_placement &&
+           rf_group_view_find(view, &machine->options.self)->state != RF_LISTED_RUNNING;
 }
 
 void rf_machine_observe(struct rf_machine *machine, uint64_t now_ns,
@@ -205,7 +207,7 @@ void rf_machine_observe(struct rf_machine *machine, uint64_t now_ns,
     if (machine->has_left) {
         return;
     }
-    if (must_ignore_ring(machine, view->ring)) {
+    if (must_ignore_ring(machine, view)) {
         machine->view.ring = NULL;
     }
     view = &machine->view;

@@ -79,16 +79,6 @@ const struct rf_owned_keys *rf_ownership_split_by_owner(struct rf_ownership *rin
     return result->parts;
 }
 
-bool rf_ownership_is_plain(const struct rf_ownership *ring)
-{
-    for (size_t slot = 0; slot < ring->slots_count; slot++) {
-        if (ring->members[slot] != NULL && ring->members[slot]->version != RF_NO_HANDOVER) {
-            return false;
-        }
-    }
-    return true;
-}
-
 const struct rf_set *rf_ownership_keys_of(const struct rf_ownership *ring,
                                           const struct rf_process *name, struct rf_heap *heap)
 {

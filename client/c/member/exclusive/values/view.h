@@ -64,9 +64,6 @@ struct rf_ownership {
 /* Frees `members` and `arcs`. */
 void rf_ownership_fini(struct rf_ownership *ring);
 
-/* Returns whether no member of the ring has the exclusive handover. */
-bool rf_ownership_is_plain(const struct rf_ownership *ring);
-
 struct rf_owned_keys {
     const struct rf_listed *owner;
     const struct rf_set *keys;

@@ -23,6 +23,8 @@ const (
 	// memoryCheckSize is the number of bytes between two checks, and memoryReserve what must stay available.
 	memoryCheckSize = 8 << 20
 	memoryReserve   = 32 << 20
+	// A message with a state of largeStateSize has less than framingSize further bytes, unless it has very many labels.
+	framingSize = 1 << 20
 	// A server that stores a state usually has both its bytes and their decoded form.
 	serverCopies = 2
 )
@@ -48,7 +50,7 @@ func LimitArrival(message io.ReadCloser) io.ReadCloser {
 }
 
 func (g *memoryGuard) Read(p []byte) (int, error) {
-	if g.size >= max(largeStateSize, g.checkedSize+memoryCheckSize) {
+	if g.size >= max(largeStateSize+framingSize, g.checkedSize+memoryCheckSize) {
 		available, needed := g.available(), memoryReserve+g.laterCopies*(g.size+memoryCheckSize)
 		if available < needed {
 			err := fmt.Errorf("%w (%d MiB are available after %d MiB of it)", errNoMemory, available>>20, g.size>>20)

@@ -47,7 +47,7 @@ func TestALargeStateIsNotReadBeyondTheAvailableMemory(t *testing.T) {
 		size, memory, laterCopies int64
 		fits                      bool
 	}{
-		{largeStateSize - 1, 0, serverCopies, true},
+		{largeStateSize + 64<<10, 0, serverCopies, true},
 		{64 * mib, 100 * mib, 0, true},
 		{64 * mib, 60 * mib, 0, false},
 		{64 * mib, 250 * mib, serverCopies, true},

@@ -41,11 +41,6 @@ public final class Arcs {
         return lasts.length == 0;
     }
 
-    /** Returns whether no member of the ring has the exclusive handover. */
-    boolean isPlain() {
-        return members.stream().allMatch(member -> member.version() == Listing.Version.NONE);
-    }
-
     Ranges keysOf(Name name) {
         int index = members.stream().map(Listing::name).toList().indexOf(name);
         Ranges.Builder keys = new Ranges.Builder();

@@ -13,6 +13,9 @@ import regfast.internal.exclusive.rules.Problem.Cause;
  * fallback receiver, which passes them on later.
  */
 final class Leaving {
+    /** Bounds the attempts whose time counts as progress, so that leaving ends if they all fail. */
+    private static final int MAX_LARGE_FAILURES = 3;
+
     private final Machine machine;
     private final Timers timers;
 
@@ -20,7 +23,7 @@ final class Leaving {
     boolean hasLeft;
     long ringEmptySince;
 
-    /** A peer last took a key, or leaving began, at this time. */
+    /** A peer last took a key or a part of a large value, or leaving began, at this time. */
     long lastProgressAt;
 
     /**
@@ -118,6 +121,13 @@ final class Leaving {
         fallbackChosenAt = timers.now;
         if (fallbackReceiver != null) {
             fallbackReceiver.out.nextOfferAt = 0;
+        }
+    }
+
+    /** Counts the time of a large transfer as progress, because no smaller one could replace it. */
+    void noteArrivingEntries(Peer peer) {
+        if (peer.out.isSendingLargeValues() && peer.out.failureCount < MAX_LARGE_FAILURES) {
+            lastProgressAt = timers.now;
         }
     }
 

@@ -257,7 +257,7 @@ public final class Machine {
         }
         advance(now);
         View previous = view;
-        view = mustIgnore(next.ring()) ? next.withoutRing() : next;
+        view = mustIgnoreRing(next) ? next.withoutRing() : next;
         Listing self = self();
         if (self.pointsDigest() != previous.find(options.self()).pointsDigest()) {
             steadiness.steadySince = now;
@@ -283,12 +283,13 @@ public final class Machine {
     }
 
     /**
-     * Plain members decide the placement only while no exclusive one is listed, which must not cost
-     * any entries.
+     * Others can have chosen another placement while this member's vote was missing, which must not
+     * cost its entries.
      */
-    private boolean mustIgnore(Arcs ring) {
+    private boolean mustIgnoreRing(View next) {
         boolean mayHaveEntries = !keys.stored.isEmpty() && !options.isStateless();
-        return mayHaveEntries && !ring.isEmpty() && ring.placement() != placement && ring.isPlain();
+        boolean isOtherPlacement = next.hasRing() && next.ring().placement() != placement;
+        return mayHaveEntries && isOtherPlacement && !next.find(options.self()).isRunning();
     }
 
     private void updatePeers() {

@@ -186,6 +186,7 @@ final class Offering {
         Message entries = out.entriesMessage;
         if (entries != null && answer.arrivingNumber == entries.envelope.number) {
             entries.deadline = timers.now + timers.timeout;
+            machine.leaving.noteArrivingEntries(peer);
         }
 
         boolean isAccepted = answer.has(Flag.IS_ACCEPTED);
