@@ -63,7 +63,7 @@ def test_a_map_keeps_and_a_cache_drops_the_keys_of_a_plain_owner(regfast, cluste
 def test_a_map_refuses_a_large_value_that_arrives(start, new_map):
     a = start("a").fill(b"1")
     b = start("b", map=new_map(bytes, bytes)).await_keys()
-    until(lambda: a.state.status.pending_share == 0)
+    until(lambda: len(a.entries) + len(set(b.map.keys())) == len(KEYS), "each key is at one member")
     large = next(iter(a.entries))
     a.entries[large] = [bytes((16 << 20) + 1)]
     a.registration.set_weight(0)
