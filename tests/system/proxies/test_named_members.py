@@ -112,17 +112,17 @@ def test_a_sidecar_of_another_group_runs_no_request(cluster, tmp_path_factory, k
     """It has the address and the id of a member that is dead but still listed, and it owns all keys of its group."""
     site = Site(cluster)
     sidecars = Proxies(cluster, build_proxy(tmp_path_factory.getbasetemp()), site.registries, "-drain", "200ms")
-    stranger = sidecars.sidecar("a", "-group", "billing", "-mode", "carry", server=NOTES, host=site.host).await_ready()
-    assert stranger.request("POST", "/notes?room=invoice", "secret")[0] == 200
-    site.put("a", f"{site.host.ip}:{stranger.port}")
+    unrelated = sidecars.sidecar("a", "-group", "billing", "-mode", "carry", server=NOTES, host=site.host).await_ready()
+    assert unrelated.request("POST", "/notes?room=invoice", "secret")[0] == 200
+    site.put("a", f"{site.host.ip}:{unrelated.port}")
     site.start_proxy(kind)
 
     def is_refused():
         assert site.request("/notes" + path_of(ROOMS[0])[1:], "POST", b"x").status >= 500
-        return 'code="421"' in stranger.status("/metrics") and stranger.metric('response_seconds_count{code="421"}')
+        return 'code="421"' in unrelated.status("/metrics") and unrelated.metric('response_seconds_count{code="421"}')
 
-    until(is_refused, "the proxy reaches the stranger")
+    until(is_refused, "the proxy reaches the other service")
     for headers in {}, {NAME: "billing/a"}, {"Connection": "Upgrade"} | WEBSOCKET:
         reply = site.request("/notes?room=invoice", headers=headers)
         assert (reply.status, b"secret" in reply.body) == (503, False), headers
-    assert json.loads(request(stranger.server_port, "GET", "/", host=site.host)[1])["notes"] == {"invoice": "secret"}
+    assert json.loads(request(unrelated.server_port, "GET", "/", host=site.host)[1])["notes"] == {"invoice": "secret"}

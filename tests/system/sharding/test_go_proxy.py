@@ -126,7 +126,7 @@ def test_a_client_that_half_closes_a_websocket_gets_the_last_message(group, quer
     socket = begin(group, router, f"GET /socket{query}", UPGRADE)
     read_until(socket, b"\r\n\r\n")
     socket.shutdown(SHUT_WR)
-    read_until(socket, b"goodbye")
+    read_until(socket, b"last message")
     await_close(socket)
 
 

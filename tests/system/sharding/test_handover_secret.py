@@ -14,7 +14,7 @@ pytestmark = pytest.mark.unsanitized
 def replies_to_offers(cluster, registry, group, *secrets):
     """Sends the member `a` an offer with each secret, from a sender that is no member."""
     member = until(lambda: registry.members(group).get("a"), "the member is listed")
-    names, addr = (("stranger", 1), ("a", member["instance"])), f"{cluster.ip}:{cluster.reserve_port()}"
+    names, addr = (("unknown", 1), ("a", member["instance"])), f"{cluster.ip}:{cluster.reserve_port()}"
     return [
         send(member["addr"], Message("offer", *names, number, group=group, addr=addr).encode(secret))
         for number, secret in enumerate(secrets, 1)

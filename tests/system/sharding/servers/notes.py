@@ -87,7 +87,7 @@ class Handler(BaseHTTPRequestHandler):
             self.wfile.write(line)
         else:
             time.sleep(0.1)
-            self.wfile.write(b"goodbye\n")
+            self.wfile.write(b"last message\n")
         self.close_connection = True
 
     def serve(self):
