@@ -43,7 +43,7 @@ def keep_gossip_busy(cluster, registry):
 
 
 @pytest.mark.parametrize("is_busy", [False, True])
-@pytest.mark.parametrize("command", ["register", "register -drain 1s", "run"])
+@pytest.mark.parametrize("command", ["register -check none", "register -check none -drain 1s", "run"])
 def test_from_sigterm_until_no_registry_gives_it_keys(cluster, command, is_busy):
     registries = cluster.registries(3, "-workers", "1")
     for number in range(8):

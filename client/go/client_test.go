@@ -191,7 +191,7 @@ func TestOutageOfTheOnlyRegistry(t *testing.T) {
 func TestRegistryThatHasNeverMetTheGroup(t *testing.T) {
 	ctx, cluster := begin(t), Start(t, 1, "-allow-leases=false")
 	register := func(id string) (kill func()) {
-		member := Command("regfast", "register", "-group", "web", "-id", id, "-addr", "127.0.0.1:1",
+		member := Command("regfast", "register", "-check", "none", "-group", "web", "-id", id, "-addr", "127.0.0.1:1",
 			"-bind", NewIP()+":0", "-registries", cluster.Gossip[0])
 		Check(member.Start())
 		return func() {

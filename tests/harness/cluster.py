@@ -378,7 +378,8 @@ class Cluster:
 
     def service(self, seeds, group, name, addr, *options, host=None, **process_options):
         """Starts `regfast register` on a free port. Unlike Registry.service, it does not wait."""
-        defaults = ("-group", group, "-id", name, "-addr", addr, "-bind", self._gossip_port(host), "-registries", seeds)
+        identity = "-group", group, "-id", name, "-addr", addr
+        defaults = *identity, "-check", "none", "-bind", self._gossip_port(host), "-registries", seeds
         return self.start(
             self.build.regfast, "register", *override(defaults, options), name="service", host=host, **process_options
         )
@@ -387,6 +388,7 @@ class Cluster:
         """Starts `regfast register -lease`, and does not wait. Each of `registries` is a Registry or a client address."""
         addrs = ",".join(getattr(registry, "addr", registry) for registry in registries)
         identity = "-registries", addrs, "-group", group, "-id", name, "-addr", addr
+        options = override(("-check", "none"), options)
         return self.start(self.build.regfast, "register", "-lease", *identity, *options, name=name, **process_options)
 
     def secure(self, *hosts, name="secure"):

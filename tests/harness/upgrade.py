@@ -258,6 +258,8 @@ def undisturbed_services(cluster, registries):
     cluster.start(
         previous.regfast,
         "register",
+        "-check",
+        "none",
         "-group",
         "gossiping",
         "-id",
@@ -275,6 +277,8 @@ def undisturbed_services(cluster, registries):
         cluster.start(
             previous.regfast,
             "register",
+            "-check",
+            "none",
             "-group",
             "web",
             "-id",

@@ -513,9 +513,9 @@ SCENARIO(a_service_whose_old_location_is_silent_waits_for_its_id_and_has_it_when
     struct node witness = node_start(other);
     struct regfast_register_options options = options_for(registry.address);
     struct process *old =
-        process_start("old", ARGUMENTS(regfast_program, "register", "-group", "web", "-id", "web-1",
-                                       "-addr", "10.0.0.1:80", "-registries", registry.address,
-                                       "-bind", gossip_options.bind));
+        process_start("old", ARGUMENTS(regfast_program, "register", "-check", "none", "-group",
+                                       "web", "-id", "web-1", "-addr", "10.0.0.1:80", "-registries",
+                                       registry.address, "-bind", gossip_options.bind));
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
     process_signal(old, SIGSTOP);
 

@@ -583,9 +583,9 @@ SCENARIO(a_registry_that_was_stopped_declares_nobody_dead)
 static struct process *service_register(const char *id, const char *bind,
                                         const struct registry *registry)
 {
-    return process_start(id,
-                         ARGUMENTS(regfast_program, "register", "-group", "web", "-id", id, "-addr",
-                                   "10.0.0.1:80", "-bind", bind, "-registries", registry->bind));
+    return process_start(id, ARGUMENTS(regfast_program, "register", "-check", "none", "-group",
+                                       "web", "-id", id, "-addr", "10.0.0.1:80", "-bind", bind,
+                                       "-registries", registry->bind));
 }
 
 SCENARIO(a_service_that_crashes_again_and_again_has_keys_exactly_while_it_runs)

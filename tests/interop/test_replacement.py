@@ -58,7 +58,7 @@ class Site:
         if kind != "regfast":
             program = release_tree(kind, "bin/regfast") / "build/release/bin/regfast"
         identity = "-group", "web", "-id", name, "-addr", f"{ip}:80", "-bind", f"{ip}:{MEMBER_PORT}"
-        command = program, "register", *identity, "-registries", ",".join(seeds)
+        command = program, "register", "-check", "none", *identity, "-registries", ",".join(seeds)
         self.members[name] = self.cluster.start(*command, name=name, host=self.host)
 
     def populate(self, kind, count):

@@ -33,9 +33,9 @@ static struct process *service_start(const char *id)
 {
     char own[64];
     (void)snprintf(own, sizeof(own), "%s:0", fixture_host());
-    return process_start(id,
-                         ARGUMENTS(regfast_program, "register", "-group", "web", "-id", id, "-addr",
-                                   "10.0.0.1:80", "-bind", own, "-registries", bind_address));
+    return process_start(id, ARGUMENTS(regfast_program, "register", "-check", "none", "-group",
+                                       "web", "-id", id, "-addr", "10.0.0.1:80", "-bind", own,
+                                       "-registries", bind_address));
 }
 
 static size_t services_count(void)

@@ -22,7 +22,7 @@ Start a registry on this host, register a service in a second terminal, and look
 
 ```
 registry -addr 127.0.0.1 -bind 127.0.0.1
-regfast register -group web -id web-1 -addr 127.0.0.1:8081
+regfast run -group web -port 8081 -- python3 -m http.server 8081
 regfast match web alice
 ```
 

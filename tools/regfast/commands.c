@@ -142,14 +142,13 @@ static const struct cli_command commands[] = {
     },
     {
         .name = "register",
-        .arguments = "-group GROUP -id ID -addr HOST:PORT",
+        .arguments = "-group GROUP -id ID -addr HOST:PORT -check CHECK",
         .summary = "register a service that is already running",
         .help = "Joins the cluster as a member of the group, and leaves on Ctrl-C or SIGTERM.\n"
                 "Run it beside a service that cannot register itself. If another node uses the\n"
                 "id, the command waits until the id is free.",
-        .example =
-            "$ regfast register -group web -id web-1 -addr 10.0.0.7:80 -registries 10.0.0.1\n"
-            "joined group 'web' as 'web-1' for 10.0.0.7:80",
+        .example = "$ regfast register -group web -id web-1 -addr 10.0.0.7:80 -check tcp\n"
+                   "joined group 'web' as 'web-1' for 10.0.0.7:80",
         .run = rf_cli_register,
         .section = CLI_SECTION_REGISTER,
         .scope = CLI_SCOPE_REGISTER,
@@ -292,8 +291,10 @@ static const struct cli_command commands[] = {
                    "Lines read: 900. Without a key or a server: 0. Distinct keys: 300.\n"
                    "Best placement: nginx. 300 of 300 keys agree; no others were checked.\n"
                    "The sample cannot tell it from nginx:binary_addr.\n"
-                   "regfast register -group web -id a:80 -addr a:80 -placement nginx -weight 1\n"
-                   "regfast register -group web -id b:80 -addr b:80 -placement nginx -weight 2",
+                   "regfast register -group web -id a:80 -addr a:80 -check tcp\n"
+                   "    -placement nginx -weight 1\n"
+                   "regfast register -group web -id b:80 -addr b:80 -check tcp\n"
+                   "    -placement nginx -weight 2",
         .run = rf_cli_import,
         .arguments_min = 1,
         .arguments_max = 1,

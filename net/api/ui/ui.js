@@ -568,7 +568,7 @@ function drawGroup() {
   $("group").hidden = !data.group || Boolean(view.member && !out);
   $("preview").hidden = !out;
   const registries = token() || !data.status ? location.host : data.status.gossip;
-  fill("first-command", ["regfast register", "-group web -id web-1", "-addr 127.0.0.1:8081", `-registries ${registries}`].join(" \\\n  "));
+  fill("first-command", ["regfast register", "-group web -id web-1", "-addr 127.0.0.1:8081 -check tcp", `-registries ${registries}`].join(" \\\n  "));
   drawHotKeys();
   drawZones();
   if (!data.group) return;

@@ -158,6 +158,8 @@ def test_the_host_of_addr_is_an_ip_address_or_a_name(registry):
         "the host must be an IP address, or a name",
         registry.cluster.build.regfast,
         "register",
+        "-check",
+        "none",
         "-lease",
         "-registries",
         registry.addr,
@@ -631,7 +633,7 @@ def test_a_grpc_watch_has_heartbeats(cluster, clients, registry):
 
 
 def test_register_names_the_missing_option(build, reader):
-    command = [build.regfast, "register", "-registries", reader.addr, "-group", "web", "-id", "a", "-addr", NOBODY]
+    command = [build.regfast, "register", "-check", "none", "-registries", reader.addr, "-group", "web", "-id", "a", "-addr", NOBODY]
     refuses(5, "start the registry with -allow-leases", *command, "-lease")
     refuses(2, "need -lease", *command, "-ttl", "5s")
     refuses(2, "whole seconds", *command, "-lease", "-ttl", "1500ms")

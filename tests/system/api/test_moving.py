@@ -32,6 +32,8 @@ class GoRegistry:
 def register(name, seed, *options):
     return [
         "register",
+        "-check",
+        "none",
         "-group",
         "web",
         "-id",

@@ -188,6 +188,8 @@ def test_an_overwritten_member_counts_against_the_writer_and_returns_after_its_r
     cluster.start(
         cluster.build.regfast,
         "register",
+        "-check",
+        "none",
         "-registries",
         a.addr,
         "-group",

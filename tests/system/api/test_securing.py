@@ -81,6 +81,8 @@ def test_a_running_cluster_is_secured_and_its_certificate_renewed(cluster, clien
         service = cluster.start(
             cluster.build.regfast,
             "register",
+            "-check",
+            "none",
             "-s",
             ",".join(addrs),
             "-group",

@@ -7,6 +7,7 @@ import sys
 
 import pytest
 from harness import until
+from harness.cluster import override
 
 pytestmark = pytest.mark.realtime  # a member that gets no list within 5 s takes its full weight
 each_method = pytest.mark.parametrize("method", ["gossip", "lease"])
@@ -45,7 +46,7 @@ def start(registry, method, name, duration, *options, env=None):
         *way,
         "-slow-start",
         duration,
-        *options,
+        *override(("-check", "none"), options),
         env=env,
     )
 

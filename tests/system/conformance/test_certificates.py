@@ -42,7 +42,7 @@ def test_a_certificate_and_its_ca_are_rotated_under_load(start, cluster):
             port,
             env=env,
         ),
-        cluster.start(cluster.build.regfast, "register", *member, "-id", "register", env=env),
+        cluster.start(cluster.build.regfast, "register", "-check", "none", *member, "-id", "register", env=env),
     ]
     driver = start(*registries, env=env)
     driver.do("register", "library", addr, 10, 0, 0)

@@ -38,6 +38,8 @@ def register_with_defaults(cluster, host, seed, wrapper=()):
         *wrapper,
         cluster.build.regfast,
         "register",
+        "-check",
+        "none",
         "-group",
         "web",
         "-id",

@@ -96,6 +96,8 @@ def register(cluster, registries, *options, env, group="shop-a"):
     return cluster.start(
         cluster.build.regfast,
         "register",
+        "-check",
+        "none",
         "-s",
         registries,
         "-group",
@@ -138,7 +140,7 @@ def test_a_refusal_has_its_remedy(build, refused, case):
     texts = [
         refuses(5, remedy, build.regfast, "-s", f"{addr},127.0.0.1:1", "-timeout", "1m", "match", "shop", "a", env=env),
         refuses(5, remedy, build.regfast, "-s", addr, "-timeout", "1m", "watch", "shop", env=env),
-        refuses(5, remedy, build.regfast, "-s", addr, "register", *lease, env=env),
+        refuses(5, remedy, build.regfast, "-s", addr, "register", "-check", "none", *lease, env=env),
     ]
     for name in ("match", "event_loop"):
         result = run(example(build, name), addr, "shop", "alice", env=env, code=None)
@@ -236,7 +238,7 @@ def test_a_token_is_sent_in_plaintext_only_to_loopback(cluster, secure, plaintex
     listener = cluster.enter(host.socket())
     listener.bind((host.ip, 9800))
     listener.listen()
-    for command in (("ping",), ("register", "-group", "shop-a", "-id", "a", "-addr", ":80")):
+    for command in (("ping",), ("register", "-check", "none", "-group", "shop-a", "-id", "a", "-addr", ":80")):
         result = cluster.regfast("-s", host.ip, *command, host=host, env=env, code=5)
         assert "in plaintext only to loopback; set the CA file" in result.stderr
         assert cluster.enter(listener.accept()[0]).recv(100) == b""

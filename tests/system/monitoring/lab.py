@@ -159,6 +159,8 @@ class Lab(Hosts):
             self.service(
                 self.cluster.build.regfast,
                 "register",
+                "-check",
+                "none",
                 "-group",
                 "cache",
                 "-id",
@@ -236,6 +238,8 @@ def fill_disk(lab):
         lab.service(
             lab.cluster.build.regfast,
             "register",
+            "-check",
+            "none",
             "-group",
             "batch",
             "-id",

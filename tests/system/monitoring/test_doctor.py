@@ -355,6 +355,8 @@ def test_a_replacement_whose_seeds_are_all_lost(cluster, running, has_member):
         cluster.start(
             cluster.build.regfast,
             "register",
+            "-check",
+            "none",
             "-s",
             new.addr,
             "-lease",

@@ -290,7 +290,7 @@ def test_a_key_in_an_argument_or_a_variable_is_refused_and_not_shown(build, clus
     member = "-group", "web", "-id", "a", "-addr", "127.0.0.1:80"
     for command, end in (
         (cluster.registry_command(), ()),
-        ((build.regfast, "register", *member), ()),
+        ((build.regfast, "register", "-check", "none", *member), ()),
         ((build.regfast, "run", *member), ("--", "true")),
     ):
         for options, variables in (f"-encrypt {A}", {}), (f"--encrypt={A}", {}), ("", {"REGFAST_ENCRYPT": A}):

@@ -74,7 +74,7 @@ def test_a_client_that_gets_the_gossip_port_names_the_client_port(cluster, regfa
     for command in "", "match web k", "members web", "doctor -wait 0", "history web", "hot web", "drain web a", "ping":
         result = cluster.regfast("-s", gossip, *command.split(), code=None)
         assert result.returncode != 0 and re.search(remedy, result.stderr), (command, result.stderr)
-    for command in "watch web", "register -lease -group web -id a -addr h:1":
+    for command in "watch web", "register -lease -group web -id a -addr h:1 -check none":
         cluster.start(cluster.build.regfast, "-s", gossip, *command.split()).wait_for(remedy)
     with regfast.Client(gossip) as client, pytest.raises(regfast.Error, match=remedy):
         client.match("web", "k")

@@ -172,6 +172,8 @@ def test_a_step_needs_a_key_and_excludes_tokens(build, cluster):
             f"encryption '{step}' needs a key",
             build.regfast,
             "register",
+            "-check",
+            "none",
             "-group",
             "web",
             "-id",

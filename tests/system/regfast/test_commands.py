@@ -202,6 +202,12 @@ def test_what_if_at_the_extremes(ask):
         ("ping -s", 2, "option -registries needs a value: HOST:PORT,..."),
         ("ping -group web", 2, "option -group does not apply to 'ping'; see regfast ping --help"),
         ("register -group web -id a", 2, "register: -addr is missing; see regfast register --help"),
+        (
+            "register -group web -id a -addr h:1",
+            2,
+            "register: -check is missing; write -check tcp, or -check with a URL or a command, "
+            "or -check none if a stopped service may keep its keys",
+        ),
         ("register -group a -group b", 2, "option -group is given twice; remove one of the two"),
         ("register -group web -weight 1 -weight 2", 2, "option -weight is given twice; remove one of the two"),
         (
@@ -210,7 +216,7 @@ def test_what_if_at_the_extremes(ask):
             "run: -idle 2s must be below -drain 2s, which limits the whole drain; raise -drain",
         ),
         (
-            "register -group a -id a -addr :1 -idle 1m -drain 5s",
+            "register -group a -id a -addr :1 -check tcp -idle 1m -drain 5s",
             2,
             "-idle 1m must be below -drain 5s, which limits the whole drain; raise -drain",
         ),
@@ -218,7 +224,7 @@ def test_what_if_at_the_extremes(ask):
         ("register -check-interval 5ms", 2, "-check-interval '5ms': allowed 10ms..1h"),
         ("register -group web -id a -addr h:1 -registries x:1 -weight 70000", 2, "-weight '70000': allowed 1..65535"),
         (
-            "register -group web -id a\udcffb -addr h:1 -registries 127.0.0.1:1",
+            "register -group web -id a\udcffb -addr h:1 -check none -registries 127.0.0.1:1",
             2,
             r"id: node name 'a\xffb': only printable characters are allowed",
         ),
@@ -325,6 +331,8 @@ def test_a_bare_host_means_the_client_port_also_for_register(build, cluster):
     cluster.start(
         build.regfast,
         "register",
+        "-check",
+        "none",
         "-group",
         "web",
         "-id",

@@ -36,6 +36,7 @@ class Service:
 
     def launch(self, *options, command="run", ip="::", way=("-lease",)):
         defaults = f"-group web -id it -addr :{PORT} -registries {self.registry.addr} -drain 1h -idle 1s".split()
+        defaults += ["-check", "none"] if command == "register" else []
         program = ("--", "sh", "-c", "echo started; exec sleep 3600") if command == "run" else ()
         self.member = self.cluster.start(
             self.cluster.build.regfast,

@@ -61,6 +61,8 @@ class Case:
         text = self.cluster.regfast("import", "-group", group, "-servers", servers, path).stdout
         commands = re.findall("(?m)^regfast (register .*)", text.replace("HOST:PORT", "10.9.9.9:1"))
         for command in commands:
+            assert " -check tcp " in command
+            command = command.replace(" -check tcp ", " -check none ")  # a log's servers need not exist
             self.cluster.start("sh", "-c", f"exec {self.cluster.build.regfast} {command} -registries {registry.gossip}")
         for _, _, _, _, name, *_ in map(shlex.split, commands):
             registry.await_state(group, name, "alive")

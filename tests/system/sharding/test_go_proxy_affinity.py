@@ -220,7 +220,7 @@ def fetch_all(port):
 @pytest.mark.full
 def test_caches_share_the_urls_and_each_repeated_url_is_a_hit(cluster, group):
     for name, port in zip("abc", start_caches(cluster)):
-        join(group, "register", name, port)
+        join(group, "register", name, port, "-check", "tcp")
     replies = fetch_all(start_router(group, "url").port)
     assert fetch_all(start_router(group, "url").port) == replies
     shares = collections.Counter(reply.split()[0] for reply in replies.values())
@@ -231,7 +231,7 @@ def test_caches_share_the_urls_and_each_repeated_url_is_a_hit(cluster, group):
 def test_a_router_replaces_nginx_without_a_cache_miss(cluster, group):
     ports = start_caches(cluster)
     for port in ports:
-        join(group, "register", f"127.0.0.1:{port}", port, "-placement", "nginx")
+        join(group, "register", f"127.0.0.1:{port}", port, "-check", "tcp", "-placement", "nginx")
     balancer = start_nginx(cluster, BALANCER, servers=" ".join(f"server 127.0.0.1:{port};" for port in ports))
     replies = fetch_all(balancer)
     assert fetch_all(start_router(group, "url").port) == replies

@@ -243,11 +243,12 @@ static json_t *make_command(const struct cli_options *options, struct rf_placeme
                                                    : NULL;
     const bool has_hash_key =
         !rf_placement_is_by_id(spec.placement) && !rf_text_is_equal(addr, server->hash_key);
-    return json_sprintf("regfast register -group %s -id %s -addr %s -placement %s%s%s -weight %u",
-                        group != NULL ? CLI_WORD(group) : "GROUP", CLI_WORD(server->id),
-                        addr != NULL ? CLI_WORD(addr) : "HOST:PORT",
-                        CLI_WORD(RF_PLACEMENT_SPEC_TEXT(spec)), has_hash_key ? " -hash-key " : "",
-                        has_hash_key ? CLI_WORD(server->hash_key) : "", server->weight);
+    return json_sprintf(
+        "regfast register -group %s -id %s -addr %s -check tcp -placement %s%s%s -weight %u",
+        group != NULL ? CLI_WORD(group) : "GROUP", CLI_WORD(server->id),
+        addr != NULL ? CLI_WORD(addr) : "HOST:PORT", CLI_WORD(RF_PLACEMENT_SPEC_TEXT(spec)),
+        has_hash_key ? " -hash-key " : "", has_hash_key ? CLI_WORD(server->hash_key) : "",
+        server->weight);
 }
 
 /* The commands for all servers that have a weight. */

@@ -52,7 +52,7 @@ static int init_network(struct cli_checker *checker, const struct cli_options *o
 int rf_cli_checker_init(struct cli_checker *checker, const struct cli_options *options,
                         const struct rf_host_port *service, struct rf_error *err)
 {
-    if (options->check == NULL || strcmp(options->check, "none") == 0) {
+    if (strcmp(options->check, "none") == 0) {
         *checker = (struct cli_checker){.health.has_passed = true, .deadline_ns = UINT64_MAX};
         return 0;
     }

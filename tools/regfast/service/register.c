@@ -25,6 +25,12 @@ static int check_required(const struct cli_options *options)
                                required[i].name);
         }
     }
+    /* No default is safe: tcp fails for a UDP service, and none leaves a dead one its keys. */
+    if (options->check == NULL) {
+        return rf_cli_fail(-EINVAL,
+                           "register: -check is missing; write -check tcp, or -check with a URL or "
+                           "a command, or -check none if a stopped service may keep its keys");
+    }
     return CLI_OK;
 }
 
