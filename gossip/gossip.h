@@ -98,6 +98,9 @@ struct rf_gossip_config {
     /* `bind` is a loopback address. Rebind to a free port on all addresses as soon as a member on
      * another host is seen. Do not use rf_gossip_bound with this. */
     bool widens_bind;
+    /* `bind` is a loopback address that the operator did not choose. The start fails if the
+     * snapshot has a member on another host, because this node would be cut off from it. */
+    bool is_local_by_default;
     /* Complete a tag `addr` without a host with an address at which a TCP server listens. */
     bool finds_server;
     /* On a name conflict, wait until the name is free instead of shutting down with

@@ -13,6 +13,7 @@
 #include "core/base/random.h"
 #include "core/base/text.h"
 #include "core/base/thread.h"
+#include "core/os/own_address.h"
 #include "gossip/disk/keyring_file.h"
 #include "gossip/node/config.h"
 
@@ -183,6 +184,20 @@ static int serf_start(struct rf_gossip *gossip, const struct rf_gossip_config *c
     return code;
 }
 
+static int check_previous_are_local(const struct rf_previous_nodes *previous, struct rf_error *err)
+{
+    for (size_t i = 0; i < previous->count; i++) {
+        if (rf_address_is_remote(&previous->list[i]->address)) {
+            char text[RF_ADDRESS_TEXT_SIZE];
+            return rf_error_set(err, -EXDEV,
+                                "the saved member at %s is on another host; add -addr :9800 to "
+                                "serve other hosts, or -addr 127.0.0.1 -bind 127.0.0.1 not to",
+                                rf_address_format(&previous->list[i]->address, text));
+        }
+    }
+    return 0;
+}
+
 /* Creates the state machine, from the snapshot if there is a data directory. */
 static int serf_restore(struct rf_gossip *gossip, const struct rf_gossip_config *config,
                         const uint8_t *meta, size_t meta_size, struct rf_error *err)
@@ -207,7 +222,10 @@ static int serf_restore(struct rf_gossip *gossip, const struct rf_gossip_config 
         rf_previous_nodes_fini(&restore.previous);
         rf_previous_nodes_init(&restore.previous, rf_random_seed());
     }
-    code = serf_start(gossip, config, meta, meta_size, &restore, err);
+    code = config->is_local_by_default ? check_previous_are_local(&restore.previous, err) : 0;
+    if (code == 0) {
+        code = serf_start(gossip, config, meta, meta_size, &restore, err);
+    }
     rf_snapshot_fini(&restore);
     return code;
 }

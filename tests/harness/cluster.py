@@ -274,6 +274,7 @@ class Cluster:
         self._registries = []
         self.secures = []
         self.probes_hosts = False  # whether new registries get -host-probe-port
+        self.has_data_dirs = False  # whether each start without -data-dir gets an empty one
 
     def __enter__(self):
         return self
@@ -315,9 +316,9 @@ class Cluster:
 
     def registry_command(self, *options, name="a", host=None, free_ports=True, warm=False):
         """The command line of Cluster.registry, for a registry that is not expected to start as usual."""
-        ports = (
-            ("-addr", f"{host and host.ip or '127.0.0.1'}:0", "-bind", self._gossip_port(host)) if free_ports else ()
-        )
+        ports = ("-addr", ":9800")
+        if free_ports:
+            ports = ("-addr", f"{host and host.ip or '127.0.0.1'}:0", "-bind", self._gossip_port(host))
         program = self.build.dir / "tests/warm_registry" if warm else self.build.registry
         return [program, *override(("-id", name, *ports, "-io", self.engine), options)]
 
@@ -336,7 +337,7 @@ class Cluster:
         """Starts a registry on free ports, and waits until it serves.
 
         `options` override the defaults. `name` is its id: registry-1, registry-2 and so on. `join` is a Registry to use
-        as seed. `wrapper` is a command that executes the registry. Without `free_ports` it has its default addresses.
+        as seed. `wrapper` is a command that executes the registry. Without `free_ports` it has the default ports, on all addresses.
         With a `lease_store` and `awaits_etcd`, it also waits until the registry has read etcd.
         With `warm`, it skips the 30 s in which a new registry denies no group, and in which a group with the
         exclusive handover starts more slowly. `again` starts an ordinary registry.
@@ -349,9 +350,10 @@ class Cluster:
             prefix = join.etcd_prefix if join else f"{self.ip}-{name}"
             store = self.lease_store_of_hosts if host else self.lease_store
             options = override(("-etcd", store.urls, "-etcd-prefix", prefix), options)
+        data_dir = ("-data-dir", self.memory_dir(f"{next(self._numbers)}-data")) if self.has_data_dirs else ()
         registry = self.start(
             *wrapper,
-            *self.registry_command(*options, name=name, host=host, free_ports=free_ports, warm=warm),
+            *self.registry_command(*data_dir, *options, name=name, host=host, free_ports=free_ports, warm=warm),
             name="registry",
             host=host,
             kind=Registry,

@@ -95,7 +95,7 @@ In a pipe, lists are tab-separated and have no header.
 	then the program gets the signal. Other signals are forwarded immediately. When the program exits, the member leaves, or
 	has failed if the status is not 0. This command exits with the program's status.
 
-*register* -group GROUP -id ID -addr HOST:PORT
+*register* -group GROUP -id ID -addr HOST:PORT -check CHECK
 	Joins the cluster as a member of the group, and leaves on Ctrl-C or SIGTERM. Run it beside a service that cannot
 	register itself. If another node uses the id, the command waits until the id is free.
 
@@ -360,8 +360,8 @@ Options take one dash or two, before or after the command. *--* ends the options
 	The group to join.
 
 *-check* CHECK
-	Health check: tcp, a URL (http, https, grpc or grpcs), a shell command, or none. Default: tcp for run, none for
-	register.
+	Health check: tcp, a URL (http, https, grpc or grpcs), a shell command, or none. Required for register. Default for run:
+	tcp.
 
 *-check-interval* DURATION
 	Interval between health checks. It is halved while a failure is being confirmed. Default: 1s.

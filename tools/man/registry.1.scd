@@ -21,7 +21,7 @@ web UI. Members and other registries gossip with *-bind*, port 7370.
 Start a registry on this host, register a service in a second terminal, and look up a key in a third:
 
 ```
-registry -addr 127.0.0.1 -bind 127.0.0.1
+registry
 regfast run -group web -port 8081 -- python3 -m http.server 8081
 regfast match web alice
 ```
@@ -41,7 +41,7 @@ Make the pods of the Kubernetes Service _web_ a group, through a local proxy:
 
 ```
 kubectl proxy &
-registry -addr 127.0.0.1 -bind 127.0.0.1 -kubernetes http://127.0.0.1:8001 &
+registry -kubernetes http://127.0.0.1:8001 &
 kubectl label service web regfast/group=web
 regfast match web.default alice
 ```
@@ -60,18 +60,19 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	The list may include this registry. May be repeated. Default: REGFAST\_REGISTRIES, or else start a new cluster.
 
 *-data-dir* DIR
-	Directory for the admin socket, and for the members and the cluster size, which are used after a restart. Each registry
-	needs its own. Created if its parent exists.
+	Directory for the admin socket, and for the members, drains and cluster size, which are used after a restart. Each
+	registry needs its own. Created if its parent exists.
 
 *-secure-dir* DIR
 	Turn on TLS, tokens and gossip encryption with the files in this directory, which regfast secure init creates. SIGHUP
 	reloads them.
 
 *-addr* HOST:PORT
-	Listen address for clients: binary protocol, HTTP and gRPC. Default: :9800.
+	Listen address for clients: binary protocol, HTTP and gRPC. Default: :9800, but 127.0.0.1:9800 if none of -addr, -bind,
+	\-advertise, -bind-advertise, -registries and -secure-dir is given.
 
 *-bind* HOST:PORT
-	Listen address for gossip, UDP and TCP. Default: :7370.
+	Listen address for gossip, UDP and TCP. Default: :7370, but 127.0.0.1:7370 if none of those options is given.
 
 *-advertise* HOST:PORT
 	Client address to advertise if it differs from -addr, as behind NAT or in a container.

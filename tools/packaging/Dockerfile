@@ -26,4 +26,4 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
 ENV PATH=/opt/venv/bin:/usr/local/bin:/usr/bin
 WORKDIR /usr/local/share/doc/regfast/client/examples
 USER 65532:65532
-CMD ["registry", "-data-dir", "/var/lib/regfast"]
+CMD ["registry", "-addr", ":9800", "-data-dir", "/var/lib/regfast"]

@@ -58,7 +58,7 @@ services:
         wait $$registry
       - sh
     stop_grace_period: 30s
-    command: registry -id registry -allow-leases -http-hosts registry -data-dir /var/lib/regfast
+    command: registry -id registry -addr :9800 -allow-leases -http-hosts registry -data-dir /var/lib/regfast
     ports: ["127.0.0.1:9800:9800"]
     volumes: ["registry:/var/lib/regfast"]
 

@@ -79,6 +79,23 @@ static int set_seeds(struct rf_registry_config *config, struct rf_error *err)
     return 0;
 }
 
+/* Without -secure-dir a registry trusts every host that reaches it. So it stays on loopback unless
+ * an option shows that it is meant for a network. */
+static void default_addresses(struct rf_registry_config *config)
+{
+    struct rf_gossip_config *gossip = &config->gossip;
+    gossip->is_local_by_default = config->server.addr == NULL && gossip->bind == NULL &&
+                                  config->advertise == NULL && gossip->advertise == NULL &&
+                                  config->registries == NULL &&
+                                  config->security_options.secure_dir == NULL;
+    if (config->server.addr == NULL) {
+        config->server.addr = gossip->is_local_by_default ? "127.0.0.1:9800" : ":9800";
+    }
+    if (gossip->bind == NULL) {
+        gossip->bind = gossip->is_local_by_default ? "127.0.0.1:7370" : ":7370";
+    }
+}
+
 /* Appends the default port to -addr, which the option parser has validated. */
 static void set_addr(struct rf_registry_config *config)
 {
@@ -194,6 +211,7 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
         return ret;
     }
     const struct rf_gossip_config *gossip = &config->gossip;
+    default_addresses(config);
     set_addr(config);
     set_admin(config);
     config->server.cpu_quota = rf_cpu_quota();
@@ -289,6 +307,12 @@ static const char *derived_default(const struct rf_registry_config *config,
     }
     if (option->text == &rf_registry_values->gossip.name) {
         return config->gossip.name;
+    }
+    if (option->text == &rf_registry_values->server.addr) {
+        return config->server.addr;
+    }
+    if (option->text == &rf_registry_values->gossip.bind) {
+        return config->gossip.bind;
     }
     if (option->text == &rf_registry_values->busy_poll) {
         return config->busy_poll;

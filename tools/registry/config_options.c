@@ -83,7 +83,7 @@ static const struct rf_option table[] = {
      .text = &values.registries},
     {.name = "data-dir",
      .value_name = "DIR",
-     .help = "Directory for the admin socket, and for the members and the cluster size, which "
+     .help = "Directory for the admin socket, and for the members, drains and cluster size, which "
              "are used after a restart. Each registry needs its own. Created if its parent exists.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_FIRST,
@@ -135,19 +135,20 @@ static const struct rf_option table[] = {
      .text = &values.gossip.keyring_file},
     {.name = "addr",
      .value_name = "HOST:PORT",
-     .help = "Listen address for clients: binary protocol, HTTP and gRPC.",
+     .help = "Listen address for clients: binary protocol, HTTP and gRPC. Default: :9800, but "
+             "127.0.0.1:9800 if none of -addr, -bind, -advertise, -bind-advertise, -registries and "
+             "-secure-dir is given.",
      .type = RF_OPTION_BIND,
      .port_default = RF_REGISTRY_PORT_DEFAULT,
      .scope = HELP_FIRST,
-     .default_value = ":9800",
      .text = &values.server.addr},
     {.name = "bind",
      .value_name = "HOST:PORT",
-     .help = "Listen address for gossip, UDP and TCP.",
+     .help = "Listen address for gossip, UDP and TCP. Default: :7370, but 127.0.0.1:7370 if none "
+             "of those options is given.",
      .type = RF_OPTION_BIND,
      .port_default = RF_GOSSIP_PORT_DEFAULT,
      .scope = HELP_FIRST,
-     .default_value = ":7370",
      .may_be_empty = true,
      .text = &values.gossip.bind},
     {.name = "advertise",
@@ -513,8 +514,8 @@ void rf_registry_config_print_help(FILE *stream)
     (void)fprintf(stream, "%s\nOptions:\n", usage); /* the caller checks ferror */
     rf_options_print(&rf_registry_options, HELP_FIRST, stream);
     fputs("\nExamples:\n"
-          "  A single registry on this host:\n"
-          "    registry -addr 127.0.0.1 -bind 127.0.0.1\n\n"
+          "  A single registry that only this host can reach:\n"
+          "    registry\n\n"
           "  A secured cluster of three, with a copy of DIR/registry from\n"
           "  regfast secure init DIR; on each host:\n"
           "    registry -registries 10.0.0.1,10.0.0.2,10.0.0.3 \\\n"

@@ -295,6 +295,11 @@ static void log_started(const struct rf_registry *registry)
     warn_insecure(registry);
     const struct rf_registry_config *config = &registry->config;
     warn_plaintext_gossip(registry, config->gossip.encryption);
+    if (config->gossip.is_local_by_default) {
+        rf_log(&registry->log, RF_LOG_INFO,
+               "loopback_only text=\"only this host can reach this registry; to serve other hosts, "
+               "give -secure-dir, or -addr :9800 on a trusted network\"");
+    }
     struct rf_error hint;
     if (config->sources.path != NULL) {
         rf_log(&registry->log, RF_LOG_INFO, "configured file=%s", config->sources.path);

@@ -29,14 +29,14 @@ static int parse(struct rf_registry_config *config, struct rf_error *err, ...)
     return rf_registry_config_init(config, argc, argv, err);
 }
 
-static void config_defaults_are_those_of_the_go_registry(void **state)
+static void config_has_defaults(void **state)
 {
     (void)state;
     struct rf_registry_config config;
     struct rf_error err;
     assert_int_equal(parse(&config, &err, NULL), 0);
-    assert_string_equal(config.gossip.bind, ":7370");
-    assert_string_equal(config.server.addr, ":9800");
+    assert_string_equal(config.gossip.bind, "127.0.0.1:7370");
+    assert_string_equal(config.server.addr, "127.0.0.1:9800");
     assert_null(config.gossip.advertise);
     assert_null(config.advertise);
     assert_int_equal(config.gossip.seeds_count, 0);
@@ -98,7 +98,7 @@ static void config_takes_empty_addresses_as_not_given(void **state)
     assert_int_equal(
         parse(&config, &err, "-bind=", "-registries=", "-advertise", "", "-bind-advertise=", NULL),
         0);
-    assert_string_equal(config.gossip.bind, ":7370");
+    assert_string_equal(config.gossip.bind, "127.0.0.1:7370");
     assert_null(config.gossip.advertise);
     assert_null(config.advertise);
     assert_int_equal(config.gossip.seeds_count, 0);
@@ -277,7 +277,7 @@ static void advertised_address_is_made_of_advertise_addr_and_the_bound_port(void
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(config_defaults_are_those_of_the_go_registry),
+        cmocka_unit_test(config_has_defaults),
         cmocka_unit_test(config_takes_one_or_two_dashes_and_both_forms_of_value),
         cmocka_unit_test(config_takes_empty_addresses_as_not_given),
         cmocka_unit_test(config_takes_any_printable_id),
