@@ -203,11 +203,12 @@ def host_probes():
 
 
 @pytest.fixture
-def cluster(build, engine, lease_store, etcd_release, host_probes, tmp_path):
+def cluster(request, build, engine, lease_store, etcd_release, host_probes, tmp_path):
     """Starts programs, and stops them after the test."""
     with Cluster(build, engine, tmp_path, lease_store) as cluster:
         cluster.etcd = functools.partial(cluster.etcd, is_newest=etcd_release == "newest")
         cluster.probes_hosts = host_probes == "probed"
+        cluster.has_data_dirs = request.node.get_closest_marker("data_dirs") is not None
         yield cluster
 
 

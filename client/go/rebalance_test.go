@@ -46,7 +46,7 @@ func TestMiddlewareReportsTheLoad(t *testing.T) {
 }
 
 func TestEntriesFollowAPinAndDisabledPoints(t *testing.T) {
-	ctx, cluster, s := begin(t), Start(t, 1), service("a")
+	ctx, cluster, s := begin(t), Start(t, 1, "-data-dir", t.TempDir()), service("a")
 	s.Rebalance, s.LoadInterval, s.RebalanceHold = true, 50*time.Millisecond, 50*time.Millisecond
 	a := startKeeper(t, cluster.Client(), s, nil)
 	entries := a.fill(ctx, t)
@@ -80,7 +80,7 @@ func TestEntriesFollowAPinAndDisabledPoints(t *testing.T) {
 }
 
 func TestSlowStartFollowsAnOperatorsWeight(t *testing.T) {
-	ctx, cluster, s := begin(t), Start(t, 1), service("new")
+	ctx, cluster, s := begin(t), Start(t, 1, "-data-dir", t.TempDir()), service("new")
 	client := cluster.Client()
 	join(ctx, client, service("old"))
 	watch := Must(client.Watch("web"))

@@ -127,8 +127,14 @@ static int check_set(const struct rf_lease_marks *marks, const struct rf_catalog
                             "members %s; retry on another registry, or use -force",
                             mark->kind == RF_MARK_DRAIN ? "would be left" : "exist");
     }
-    return rf_lease_marks_check(catalog, &(struct rf_mark_store){is_marked_here, leases}, mark,
-                                err);
+    const int code =
+        rf_lease_marks_check(catalog, &(struct rf_mark_store){is_marked_here, leases}, mark, err);
+    if (code == 0 && marks->file == NULL && rf_leases_status(leases).size == 1) {
+        return rf_error_set(err, -EISCONN,
+                            "the only registry has no -data-dir, so its next restart would undo "
+                            "this change; start it with -data-dir DIR, or use -force");
+    }
+    return code;
 }
 
 /* Refuses to lift a mark if both it and its member are unknown. If this registry cannot reach a

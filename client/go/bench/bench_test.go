@@ -190,7 +190,7 @@ func BenchmarkExceptions(b *testing.B) {
 				put(cluster, "web", id, `{"addr": "10.0.0.1:80", "ttl": 3600, "disabled_points": "`+disabled+`"}`)
 			}
 			for i, key := range keys[:100] {
-				Check(Command("regfast", "-s", cluster.Addrs[0], "pin", "web", key, ids[i%count]).Run())
+				Check(Command("regfast", "-s", cluster.Addrs[0], "pin", "-force", "web", key, ids[i%count]).Run())
 			}
 			watch := Must(cluster.Client().Watch("web"))
 			AwaitRing(b, watch, ids...)

@@ -422,7 +422,7 @@ def test_the_command_waits_for_an_exclusive_member(cluster, registry, end, code,
 def test_waiting_needs_the_grant_to_read(cluster):
     secure = cluster.secure()
     secure.add("operator", "operate:web")
-    registry = cluster.registry(*secure.options)
+    registry = cluster.registry(*secure.options, "-data-dir", cluster.memory_dir())
     assert [put(registry, name) for name in ("a", "b")] == [200, 200]
     assert (
         "nothing was drained"

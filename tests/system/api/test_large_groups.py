@@ -90,7 +90,7 @@ class TestDeparted:
 class TestFleet:
     @pytest.fixture(scope="class")
     def registry(self, module_cluster):
-        registry = module_cluster.registry("-allow-leases")
+        registry = module_cluster.registry("-allow-leases", "-data-dir", module_cluster.memory_dir())
         registry.unhealthy = fleet(registry)
         assert registry.request("PUT", "/v1/groups/web/members/web-50/drain", {"reason": "new disk"}).status == 200
         write_all(registry, [put("web", "web-60", weight=0)])

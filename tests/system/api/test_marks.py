@@ -79,6 +79,7 @@ def test_panic_mode_does_not_make_a_weight_mark_the_own_weight(registry):
     assert (registry.states("web")["a"], weights(registry)["a"]) == ("panic", 1000)
 
 
+@pytest.mark.data_dirs
 def test_other_placements_have_weight_marks_within_their_limits_but_no_pins(cluster):
     registry = cluster.registry("-allow-leases", "-max-ring-memory", "1MiB")
     assert [put(registry, name, "proxy", placement="nginx") for name in "ab"] == [200] * 2
@@ -254,6 +255,7 @@ def test_they_are_refused_beside_a_go_registry(cluster, registry):
     )
 
 
+@pytest.mark.data_dirs
 @pytest.mark.full
 @pytest.mark.parametrize(
     "path, body, groups",

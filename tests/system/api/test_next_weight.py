@@ -87,6 +87,7 @@ def test_the_next_ring_is_the_ring_after_a_stop_a_start_and_a_new_weight(registr
     )
 
 
+@pytest.mark.data_dirs
 def test_only_members_that_could_own_keys_are_in_the_next_ring(registry):
     put(registry, "a", weight=100)
     for member in "bcd":

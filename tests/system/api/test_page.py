@@ -10,7 +10,7 @@ from browser import Browser
 from harness import need, until
 from harness.lists import delete_all, fleet, put, write_all
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.data_dirs]
 
 FLAWS = Path(__file__).with_name("flaws.js").read_text(encoding="utf-8")
 

@@ -70,6 +70,7 @@ def test_a_pin_applies_only_in_the_zone_of_its_member(registry):
         assert (owner("x"), owner("y")) == (name, "c")
 
 
+@pytest.mark.data_dirs
 def test_dns_and_gossiping_members(cluster):
     dns = Dns(cluster, "-allow-leases")
     for number in 1, 2:
@@ -82,6 +83,7 @@ def test_dns_and_gossiping_members(cluster):
 
 
 @pytest.mark.realtime  # a handover has a time limit
+@pytest.mark.data_dirs
 def test_the_exclusive_handover_moves_the_state_with_a_pin_and_a_weight(cluster):
     def add(key):
         name = registry.get(f"/v1/match/{GROUP}/{key}").get("id")

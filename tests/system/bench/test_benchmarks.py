@@ -392,6 +392,7 @@ def test_answers_of_each_kind_are_checked(bench, cluster, engines):
             assert (result["engine"], result["client_engine"]) == (cluster.engine, client_engine)
 
 
+@pytest.mark.data_dirs
 @pytest.mark.realtime
 @pytest.mark.parametrize("options", ["", "-match-many 8", "-protocol registry-grpc", "-protocol registry-http"])
 def test_load_checks_a_group_with_pins_and_disabled_points(bench, cluster, options):
@@ -536,6 +537,7 @@ CLIENT_ROWS = [
 ]
 
 
+@pytest.mark.data_dirs
 @pytest.mark.realtime
 def test_client_checks_every_answer_of_each_call(bench, cluster):
     found = results(bench(*CLIENT, "-json", env={"REGFAST_REGISTRIES": start_rebalanced_group(cluster).addr}).stdout)
@@ -573,6 +575,7 @@ def test_client_names_what_is_wrong(build, cluster):
     )
 
 
+@pytest.mark.data_dirs
 @pytest.mark.realtime
 def test_client_outlasts_a_change_of_the_group_but_not_its_registry(build, cluster):
     def await_lookups():

@@ -530,6 +530,7 @@ def test_slow_start_neither_ends_nor_repeats_when_a_registry_forgets_the_group(s
     assert_weight_stays(registry)
 
 
+@pytest.mark.data_dirs
 @pytest.mark.realtime  # a slow start follows the clock
 def test_slow_start_pauses_without_keys_and_ends_with_a_new_weight(start, registry):
     put(registry, "old")
@@ -550,6 +551,7 @@ def test_slow_start_pauses_without_keys_and_ends_with_a_new_weight(start, regist
     assert_weight_stays(registry)
 
 
+@pytest.mark.data_dirs
 @pytest.mark.realtime  # a slow start follows the clock
 def test_slow_start_repeats_after_a_long_drain(start, registry):
     put(registry, "old")

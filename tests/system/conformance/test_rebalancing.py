@@ -61,6 +61,7 @@ def test_vectors_with_exceptions(start, registry):
             driver.reaches(f"0 {names[0]}={CLOSED}", "local", 1, key.encode())
 
 
+@pytest.mark.data_dirs
 @pytest.mark.parametrize(
     "release", ["this", pytest.param("previous", marks=[pytest.mark.full, pytest.mark.unsanitized])]
 )
@@ -99,6 +100,7 @@ def test_exceptions_move_only_their_keys(start, cluster, release):
     assert driver.ask("gaps") == "0"
 
 
+@pytest.mark.data_dirs
 def test_a_pin_counts_only_in_the_zone_of_its_member(start, registry):
     for name, zone in {"a": "east", "b": "east", "c": "west"}.items():
         put(registry, name, meta={"zone": zone})
@@ -134,6 +136,7 @@ def test_the_share_of_the_largest_key_is_published(start, registry):
     until(lambda: "largest-key-percent" not in field(registry, "meta"), "an idle member has no large key")
 
 
+@pytest.mark.data_dirs
 @pytest.mark.threads
 def test_an_overloaded_member_gives_keys_away_until_the_mark_undoes_that(start, registry):
     put_idle_peers(registry)

@@ -297,6 +297,7 @@ def test_crashes_wait_for_a_slow_etcd_longer_than_a_request_would(cluster):
 # ---- drain marks ----
 
 
+@pytest.mark.data_dirs
 def test_a_mark_is_kept_where_its_group_is(store):
     registry = store.registry()
     store.etcd.put_all({store.key(name): endpoint() for name in "ab"})

@@ -121,6 +121,7 @@ def test_a_running_cluster_gains_an_import_by_a_rolling_restart(cluster, etcd):
     assert contents(etcd) == etcd_before
 
 
+@pytest.mark.data_dirs
 def test_the_right_to_read_is_enough(cluster, etcd):
     credentials = enable_auth(cluster, etcd)
     etcd.ctl("role", "revoke-permission", "--prefix", "registry", "regfast/")

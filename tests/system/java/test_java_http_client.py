@@ -86,6 +86,7 @@ def key_of(registry, name):
     return next(key for key in map(str, range(1000)) if registry.get(f"/v1/match/web/{key}")["id"] == name)
 
 
+@pytest.mark.data_dirs
 def test_a_refused_request_follows_its_key(cluster, registry, start, pool):
     a, b = Member(cluster, registry, "a", "refuse"), Member(cluster, registry, "b")
     key = key_of(registry, "a")
@@ -96,6 +97,7 @@ def test_a_refused_request_follows_its_key(cluster, registry, start, pool):
     assert b.requests == [("POST", f"/{key}?x=%2F", b"body")]
 
 
+@pytest.mark.data_dirs
 @pytest.mark.extended
 def test_a_refusal_is_repeated_only_without_a_redirect(cluster, registry, start, pool):
     a = Member(cluster, registry, "a", "refuse")

@@ -103,6 +103,7 @@ def test_the_cleanup_of_an_upgrade_moves_with_its_key(cluster, start):
     assert add(b, "room") == 3
 
 
+@pytest.mark.data_dirs
 @pytest.mark.full
 def test_a_key_waits_for_other_threads_and_a_canceled_request_gets_an_error(cluster, registry, start):
     a = start("a")
@@ -137,6 +138,7 @@ def test_a_request_that_may_write_gets_the_whole_limit(cluster, start):
     assert write_s - read_s > 5
 
 
+@pytest.mark.data_dirs
 @pytest.mark.full
 def test_the_key_of_a_canceled_grpc_call_waits_for_its_thread(cluster, registry, start):
     grpc = pytest.importorskip("grpc")
@@ -162,6 +164,7 @@ def test_the_key_of_a_canceled_grpc_call_waits_for_its_thread(cluster, registry,
     assert time.monotonic() - began >= 15
 
 
+@pytest.mark.data_dirs
 @pytest.mark.full
 def test_a_silent_client_costs_nothing_and_a_stuck_request_delays_only_its_key(cluster, registry, start):
     a = start("a")
@@ -321,6 +324,7 @@ def test_a_member_with_a_token_needs_a_secret(cluster, tmp_path):
     )
 
 
+@pytest.mark.data_dirs
 @pytest.mark.parametrize("is_exclusive", [True, False])
 def test_a_grpc_stream_ends_when_its_key_moves(cluster, registry, start, is_exclusive):
     grpc = pytest.importorskip("grpc")

@@ -330,6 +330,7 @@ def an_outage_of_the_registries_fails_nothing(scene):
     keys_reach_their_owners_directly(scene)
 
 
+@pytest.mark.data_dirs
 @spring.both_boots
 def test_clients_and_gateways(cluster, boot):
     scene = Scene(cluster, boot)
@@ -486,6 +487,7 @@ def test_an_application_that_is_built_with_aot_registers_and_routes(cluster, boo
         assert caller.request("POST", f"/{kind}/echo", key, "hello").text == f"{member.pid} hello", kind
 
 
+@pytest.mark.data_dirs
 @pytest.mark.serial
 @spring.both_boots
 def test_a_refusal_closes_no_connection_that_the_gateway_has_reused(cluster, boot):

@@ -111,6 +111,7 @@ def bad_requests_are_not_admitted(member):
     assert member.request("POST", "/write", "key", headers={}).status == 401
 
 
+@pytest.mark.data_dirs
 @spring.both_boots
 def test_a_key_moves_only_after_its_work_has_ended(cluster, boot):
     spring.built(cluster.build)

@@ -87,6 +87,7 @@ def test_the_next_owner_becomes_the_owner(regfast, join, watch):
     until(lambda: watch.members().members[0].next_weight is None)
 
 
+@pytest.mark.data_dirs
 def test_the_first_pin_takes_only_its_key_from_a_member(registry, join, watch):
     join("a"), join("b")
     until(lambda: watch.status.in_ring_count == 2)
@@ -426,6 +427,7 @@ def test_a_joiner_that_returns_first_to_a_restarted_registry_still_waits_for_its
     await_owners(registry, "a", "b")
 
 
+@pytest.mark.data_dirs
 def test_a_member_that_an_operator_drains_waits_for_no_transfer(registry, join):
     join("a")
     await_owners(registry, "a")

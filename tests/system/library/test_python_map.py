@@ -43,6 +43,7 @@ def helper(regfast, build, monkeypatch):
     return pytest.importorskip("regfast.testing")
 
 
+@pytest.mark.data_dirs
 def test_a_map_keeps_and_a_cache_drops_the_keys_of_a_plain_owner(regfast, cluster, new_map):
     registries = [cluster.registry("-allow-leases") for _ in range(2)]
     counts = new_map()

@@ -421,6 +421,7 @@ def test_a_loopback_member_matters_once_there_are_two_hosts(cluster):
     } == {release}
 
 
+@pytest.mark.data_dirs
 def test_a_forgotten_drain(cluster):
     registry = cluster.registry("-allow-leases", env=shifted_clock("-25h"))
     for name in "ab":

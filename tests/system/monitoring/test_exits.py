@@ -61,6 +61,7 @@ def test_a_crash_gives_one_line_about_the_node_and_one_about_the_member(cluster,
     assert set(events) - {"node_updated"} == {"node_joined", "node_failed", "member_crashed", *gossip_events}
 
 
+@pytest.mark.data_dirs
 def test_a_drained_member_may_fail_its_check(cluster):
     registry = cluster.registry("-allow-leases")
     flag = cluster.dir / "healthy"

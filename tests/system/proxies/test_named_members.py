@@ -78,6 +78,7 @@ def test_a_registry_of_0_7_0_gives_no_name(cluster, kind):
     assert_names(site, "/?room=a", member, [])
 
 
+@pytest.mark.data_dirs
 @pytest.mark.parametrize("kind", ATTEMPTS)
 def test_a_repeated_request_names_the_new_owner(cluster, kind):
     scene = Scene(cluster, kind)

@@ -43,6 +43,7 @@ def test_only_a_refusal_is_repeated_and_no_visitor_sees_one(cluster, kind):
             assert (reply.status, count) == (status, 2)
 
 
+@pytest.mark.data_dirs
 @pytest.mark.parametrize("kind", ATTEMPTS)
 def test_an_upload_follows_a_key_that_moves_meanwhile(cluster, kind):
     def lookups():

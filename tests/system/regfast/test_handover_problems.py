@@ -41,6 +41,7 @@ def start_drain(cluster, registry):
     return waiting
 
 
+@pytest.mark.data_dirs
 @pytest.mark.parametrize(
     "end, text",
     [
@@ -57,12 +58,14 @@ def test_a_drain_fails_at_once_after_a_loss_and_when_it_is_repeated(cluster, reg
     assert text in registry.regfast("drain", "web", "holder", "-wait", "1h", code=1).stderr
 
 
+@pytest.mark.data_dirs
 def test_a_drain_does_not_take_an_empty_replacement_for_success(cluster, registry):
     waiting = start_drain(cluster, registry)
     publish(registry, "joining", instance=INSTANCE + 1)
     assert waiting.wait() == 1 and "was replaced" in waiting.log()
 
 
+@pytest.mark.data_dirs
 @pytest.mark.full  # a restarted registry first waits for its members
 def test_a_drain_fails_if_the_member_vanishes(cluster, registry):
     waiting = start_drain(cluster, registry)
@@ -71,6 +74,7 @@ def test_a_drain_fails_if_the_member_vanishes(cluster, registry):
     assert waiting.wait() == 1 and "no longer listed" in waiting.log()
 
 
+@pytest.mark.data_dirs
 @pytest.mark.extended
 def test_a_drain_names_a_problem_and_succeeds_after_its_repair(cluster, registry):
     waiting = start_drain(cluster, registry)
@@ -154,6 +158,7 @@ def test_a_new_member_is_shown_as_joining_and_then_as_registered(registry):
     assert state_and_reason() == ("alive", "registered")
 
 
+@pytest.mark.data_dirs
 def test_the_everyday_commands_show_a_stuck_move(registry):
     commands = [], ["groups"], ["history", "web"], ["explain", "web", "key"]
     publish(registry, "0.5")

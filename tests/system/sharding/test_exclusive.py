@@ -22,7 +22,8 @@ from harness.counters import (
 )
 from harness.handover import LONG_LIMIT
 
-pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.timeout(3600)]  # a handover has a time limit
+# A handover has a time limit.
+pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.timeout(3600), pytest.mark.data_dirs]
 full, serial = pytest.mark.full, pytest.mark.serial
 
 # The languages of the members, and their environment.
@@ -49,6 +50,7 @@ def repeat(build, engine, commands, settings, tmp_path):
         directory = tmp_path / str(next(numbers))
         directory.mkdir()
         with Cluster(build, engine, directory) as cluster:
+            cluster.has_data_dirs = True
             started = cluster.registries(registries, "-allow-leases", hosts=has_hosts)
             with Counters(cluster, commands, started, has_hosts=has_hosts, **options) as counters:
                 return scenario(counters)

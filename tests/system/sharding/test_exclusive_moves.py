@@ -50,6 +50,7 @@ def assert_idle_keys_survive(counters, members):
         assert not unreported_losses(requests, resets)
 
 
+@pytest.mark.data_dirs
 @full
 def test_an_oversized_value_stays_and_fails_the_drain(new_group):
     counters = new_group(OVERSIZED_KEY=IDLE_KEYS[0])
@@ -74,6 +75,7 @@ def test_a_key_follows_after_its_long_request(new_group):
     assert_leaving_loses_nothing(counters, leaver, others)
 
 
+@pytest.mark.data_dirs
 def test_a_request_calls_another_moving_key(new_group):
     counters = new_group()
     drained, other = counters.start_under_load(2)
@@ -85,6 +87,7 @@ def test_a_request_calls_another_moving_key(new_group):
     assert f"called {inner} 200" in drained.output()
 
 
+@pytest.mark.data_dirs
 @serial
 def test_forty_receivers_wait_for_their_turn(new_group):
     counters = new_group()

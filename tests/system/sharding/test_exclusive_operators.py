@@ -14,6 +14,7 @@ pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.timeout
 ALERT_DELAY_S = 60  # as in the shipped rule
 
 
+@pytest.mark.data_dirs
 def test_a_stuck_move_fires_an_alert_until_its_repair(cluster, new_group):
     def alerts(*states):
         return [(alert["labels"]["alertname"], alert["labels"].get("group")) for alert in prometheus.alerts(*states)]

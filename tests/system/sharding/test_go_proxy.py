@@ -38,7 +38,7 @@ from notes_lab import (
     unload,
 )
 
-pytestmark = pytest.mark.unsanitized
+pytestmark = [pytest.mark.unsanitized, pytest.mark.data_dirs]
 
 
 @pytest.fixture

@@ -307,6 +307,7 @@ def test_llama_server_processes_each_prompt_token_about_once(group, llamas):
     assert processed_over_necessary("header=Chat&missing=any", seed=2) > 1.5
 
 
+@pytest.mark.data_dirs
 @pytest.mark.full
 @pytest.mark.parametrize("change", ["drain", "stop"])
 def test_llama_server_finishes_a_streamed_reply(group, llamas, change):

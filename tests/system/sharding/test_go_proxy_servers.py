@@ -99,6 +99,7 @@ def group(cluster, program):
     return Proxies(cluster, program, [cluster.registry("-allow-leases", "-busy-poll", 0)])
 
 
+@pytest.mark.data_dirs
 @pytest.mark.full
 @pytest.mark.parametrize("save_ms", [100, 1500])
 def test_hocuspocus_through_planned_changes(cluster, group, save_ms):
@@ -108,6 +109,7 @@ def test_hocuspocus_through_planned_changes(cluster, group, save_ms):
     assert not split_documents(cluster)
 
 
+@pytest.mark.data_dirs
 @pytest.mark.full
 def test_a_delay_that_is_shorter_than_a_save_splits_documents(cluster, group):
     servers = Servers(group, ("documents.mjs", 3000, "snapshots"), "-delay", "1ms")
@@ -117,6 +119,7 @@ def test_a_delay_that_is_shorter_than_a_save_splits_documents(cluster, group):
     assert split_documents(cluster)
 
 
+@pytest.mark.data_dirs
 @pytest.mark.full
 @pytest.mark.parametrize("victim", ["server", "sidecar"])
 def test_hocuspocus_that_saves_each_edit_through_kills(cluster, group, victim):
@@ -131,6 +134,7 @@ def test_hocuspocus_that_saves_each_edit_through_kills(cluster, group, victim):
             servers.start(name)
 
 
+@pytest.mark.data_dirs
 @pytest.mark.full
 def test_socket_io_through_planned_changes(cluster, group):
     servers = Servers(group, ["games.mjs"], "-mode", "carry")

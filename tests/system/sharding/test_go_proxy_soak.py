@@ -35,6 +35,7 @@ def write_until(is_over, router, key, seed):
     return outcomes
 
 
+@pytest.mark.data_dirs
 @pytest.mark.parametrize("mode", ["delay", "move", "carry"])
 def test_no_acknowledged_write_is_lost(cluster, tmp_path_factory, settings, mode):
     soak = settings(seconds=600)

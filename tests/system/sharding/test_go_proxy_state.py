@@ -25,7 +25,7 @@ from notes_lab import (
     start_pair,
 )
 
-pytestmark = pytest.mark.unsanitized
+pytestmark = [pytest.mark.unsanitized, pytest.mark.data_dirs]
 
 SHORT_LEASE = "-ttl", "4s"
 SOUND = {f"sound-{number}": "1" for number in range(300)}

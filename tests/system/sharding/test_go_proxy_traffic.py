@@ -134,6 +134,7 @@ def test_a_half_close_ends_a_websocket_at_a_sidecar_after_its_last_message(chain
     await_no_requests(chain.router, sidecar)
 
 
+@pytest.mark.data_dirs
 @pytest.mark.realtime
 @pytest.mark.parametrize("mode", ["delay", "move", "carry"])
 def test_a_move_ends_a_websocket_whatever_it_is_doing(chain, mode):
@@ -158,6 +159,7 @@ def test_a_move_ends_a_websocket_whatever_it_is_doing(chain, mode):
     await_end(stalled)
 
 
+@pytest.mark.data_dirs
 @pytest.mark.realtime
 def test_bodies_are_repeated_after_a_refusal(chain, cluster):
     # With the key in it, a body is kept however slowly it arrives.

@@ -157,6 +157,7 @@ def test_it_passes_its_probe_with_the_arguments_and_variables_of_the_manifest(cl
     assert (get(canary, probe[1])[0], count(worker, "alice")) == (503, "w1 2")
 
 
+@pytest.mark.data_dirs
 def test_workers_that_disagree_forward_once(cluster, start):
     """Each has a registry that names only the other one."""
     registries = [cluster.registry("-allow-leases") for _ in range(2)]

@@ -24,6 +24,7 @@ Ring = collections.namedtuple("Ring", "time moved shares")
 
 class Group:
     def __init__(self, cluster, program, size, *options):
+        cluster.has_data_dirs = True
         self.cluster, self.registry, self.size = cluster, cluster.registry("-allow-leases"), size
         self.command = (
             program,
