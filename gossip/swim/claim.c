@@ -124,7 +124,7 @@ static void begin_checks(struct rf_swim *swim, struct rf_swim_claim *claim)
 
 static void tell_registries(struct rf_swim *swim, struct rf_message message)
 {
-    if (rf_node_is_registry(swim->self)) {
+    if (swim->self->is_registry) {
         rf_swim_send_to_registries(swim, &message, 1);
     }
 }

@@ -15,11 +15,13 @@ void rf_swim_send_to_registries(struct rf_swim *swim, const struct rf_message *m
                                 size_t count)
 {
     size_t sent_count = 0;
-    for (size_t i = 0; i < swim->nodes.count && sent_count < REGISTRIES_MAX; i++) {
-        const struct rf_node *node = swim->nodes.list[i];
-        if (node != swim->self && rf_node_is_live(node) && rf_node_is_registry(node)) {
-            rf_swim_send_together(swim, node, messages, count);
-            sent_count++;
+    RF_LIST_EACH(node, &swim->nodes.registries, struct rf_node, registry_link) {
+        if (node == swim->self || !rf_node_is_live(node)) {
+            continue;
+        }
+        rf_swim_send_together(swim, node, messages, count);
+        if (++sent_count == REGISTRIES_MAX) {
+            break;
         }
     }
 }

@@ -52,7 +52,7 @@ static void add_target(struct rf_swim *swim, const struct rf_node *node)
     RF_ASSERT(isolation->targets_count < RF_SWIM_ISOLATION_TARGETS_MAX);
     RF_ASSERT(node != swim->self);
     isolation->targets[isolation->targets_count++] = (struct rf_swim_isolation_target){
-        .address = *rf_node_destination(node), .is_registry = rf_node_is_registry(node)};
+        .address = *rf_node_destination(node), .is_registry = node->is_registry};
     rf_swim_ping_direct(swim, rf_node_destination(node), rf_slice(NULL, 0), ++swim->seq_no);
     RF_ASSERT(swim->seq_no - isolation->first_seq_no == isolation->targets_count - 1);
 }
@@ -74,7 +74,7 @@ static void round_begin(struct rf_swim *swim, uint64_t now_ns)
     const size_t count_max = isolation->mode.is_monitoring ? 0 : 1 + REGISTRIES_MAX;
     for (size_t i = 0; i < table->count && isolation->targets_count < count_max; i++) {
         const struct rf_node *node = table->list[(start + i) % table->count];
-        if (is_target(node, swim) && rf_node_is_registry(node)) {
+        if (is_target(node, swim) && node->is_registry) {
             add_target(swim, node);
         }
     }
@@ -160,7 +160,7 @@ void rf_swim_isolation_exchanged(struct rf_swim *swim, uint64_t now_ns,
                                  const struct rf_address *peer)
 {
     const struct rf_node *node = rf_node_table_at(&swim->nodes, peer, NULL);
-    if (swim->isolation.since_ns == 0 || node == NULL || !rf_node_is_registry(node)) {
+    if (swim->isolation.since_ns == 0 || node == NULL || !node->is_registry) {
         return;
     }
     if (swim->isolation.mode.is_monitoring) {

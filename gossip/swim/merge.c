@@ -86,7 +86,7 @@ static void accept_verdict(struct rf_swim *swim, uint64_t now_ns,
                            const struct rf_push_node_state *state)
 {
     const bool is_new = now_ns - swim->started_ns < swim->config.push_pull_interval_ns;
-    if (!is_new || !rf_node_is_registry(swim->self)) {
+    if (!is_new || !swim->self->is_registry) {
         return;
     }
     struct rf_node *node = rf_node_table_find(&swim->nodes, state->name);

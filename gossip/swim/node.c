@@ -7,12 +7,6 @@
 #include "gossip/codec/tags.h"
 #include "gossip/swim/private.h"
 
-bool rf_node_is_registry(const struct rf_node *node)
-{
-    return rf_slice_equal_text(rf_tags_value(rf_slice(node->meta, node->meta_size), "group"),
-                               RF_REGISTRY_GROUP);
-}
-
 bool rf_node_is_peer(const struct rf_node *node)
 {
     return rf_tags_value(rf_slice(node->meta, node->meta_size), RF_PEER_TAG).size > 0;
@@ -74,6 +68,9 @@ void rf_swim_accept(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
         swim->stats.dropped_memory++;
         return;
     }
+    rf_node_table_set_registry(
+        &swim->nodes, node,
+        rf_slice_equal_text(rf_tags_value(alive->meta, "group"), RF_REGISTRY_GROUP));
     rf_suspects_remove(&swim->suspects, node);
     node->incarnation = alive->incarnation;
     rf_node_table_set_address(&swim->nodes, node, &alive->address);

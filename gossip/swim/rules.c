@@ -56,7 +56,7 @@ static bool vsn_suits(const uint8_t ours[RF_VSN_SIZE], const uint8_t theirs[RF_V
  * meanwhile, and they must not return to a ring. A wildcard address cannot be pinged. */
 static bool verifies_returns(const struct rf_swim *swim, const struct rf_alive *alive)
 {
-    return rf_node_is_registry(swim->self) && !rf_address_is_wildcard(&alive->address);
+    return swim->self->is_registry && !rf_address_is_wildcard(&alive->address);
 }
 
 /* Adds the node as long dead. An alive message with incarnation 0 is never accepted, so it creates
@@ -363,7 +363,7 @@ static void log_dead(struct rf_swim *swim, const struct rf_node *node, struct rf
 static bool is_doubtful_death(const struct rf_swim *swim, uint64_t now_ns,
                               const struct rf_dead *dead)
 {
-    if (!rf_node_is_registry(swim->self) || rf_swim_is_self(swim, dead->from)) {
+    if (!swim->self->is_registry || rf_swim_is_self(swim, dead->from)) {
         return false;
     }
     const struct rf_node *sender = rf_node_table_find(&swim->nodes, dead->from);

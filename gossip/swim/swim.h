@@ -294,8 +294,7 @@ void rf_swim_set_isolation(struct rf_swim *swim, uint64_t now_ns, struct rf_goss
 
 /* ---- accessors ---- */
 
-/* Whether the node is in the group of the registries, and whether it has RF_PEER_TAG. */
-bool rf_node_is_registry(const struct rf_node *node);
+/* Whether the node has RF_PEER_TAG. */
 bool rf_node_is_peer(const struct rf_node *node);
 
 /* Valid for the state machine's lifetime. */

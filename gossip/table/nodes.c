@@ -90,6 +90,7 @@ void rf_node_table_remove(struct rf_node_table *table, struct rf_node *node)
     table->count--;
     table->state_counts[node->state]--;
     table->version += rf_node_is_live(node);
+    rf_node_table_set_registry(table, node, false);
     rf_name_table_remove(&table->names, &node->link);
     rf_address_index_remove(&table->addresses, &node->address_link);
     node_free(node);
@@ -124,6 +125,12 @@ void rf_node_table_set_state(struct rf_node_table *table, struct rf_node *node,
     table->version += rf_node_is_live(node) != was_live;
     node->state_change_ns = now_ns;
     table->state_counts[state]++;
+}
+
+void rf_node_table_set_registry(struct rf_node_table *table, struct rf_node *node, bool is_registry)
+{
+    rf_list_set(&table->registries, &node->registry_link, is_registry);
+    node->is_registry = is_registry;
 }
 
 bool rf_node_set_meta(struct rf_node *node, struct rf_slice meta)

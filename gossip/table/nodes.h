@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "core/base/list.h"
 #include "core/base/random.h"
 #include "core/encoding/address.h"
 #include "gossip/codec/message.h"
@@ -27,6 +28,8 @@ struct rf_node {
     uint8_t *meta;                  /* owned copy; NULL when empty */
     uint16_t meta_size;
     uint8_t vsn[RF_VSN_SIZE];
+    bool is_registry; /* by its tags; it is then in the table's `registries` */
+    struct rf_list_link registry_link;
     uint32_t incarnation;
     enum rf_node_state_type state;
     uint64_t state_change_ns;
@@ -63,6 +66,7 @@ struct rf_node_table {
     struct rf_address_index addresses;
     struct rf_node **list; /* nodes in any state, including this one */
     size_t count;
+    struct rf_list registries; /* those of them with `is_registry` */
     size_t capacity;
     size_t count_max;
     size_t state_counts[4]; /* by enum rf_node_state_type */
@@ -100,6 +104,10 @@ void rf_node_table_remove(struct rf_node_table *table, struct rf_node *node);
 /* The only way to change a state; maintains the counts. */
 void rf_node_table_set_state(struct rf_node_table *table, struct rf_node *node,
                              enum rf_node_state_type state, uint64_t now_ns);
+
+/* The only way to change `is_registry`. */
+void rf_node_table_set_registry(struct rf_node_table *table, struct rf_node *node,
+                                bool is_registry);
 
 /* Replaces the metadata. Returns false if out of memory, and keeps the old value. */
 bool rf_node_set_meta(struct rf_node *node, struct rf_slice meta);

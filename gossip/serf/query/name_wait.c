@@ -31,7 +31,7 @@ static void notify(struct rf_serf *serf)
     size_t sent_count = 0;
     for (size_t i = 0; i < table->count && sent_count < ANNOUNCE_MAX; i++) {
         const struct rf_node *node = table->list[(start + i) % table->count];
-        if (rf_node_is_alive_other(node, self) && rf_node_is_registry(node)) {
+        if (rf_node_is_alive_other(node, self) && node->is_registry) {
             rf_swim_send_alive(serf->swim, rf_node_destination(node));
             sent_count++;
         }

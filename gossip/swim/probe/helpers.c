@@ -32,7 +32,7 @@ bool rf_swim_all_peers_silent(const struct rf_swim *swim, uint64_t now_ns)
 static struct rf_node *find_peer_registry(struct rf_swim *swim, uint64_t now_ns)
 {
     const struct rf_node_table *table = &swim->nodes;
-    if (!rf_node_is_registry(swim->self)) {
+    if (!swim->self->is_registry) {
         return NULL;
     }
     if (swim->peer_registry_at_ns <= now_ns) {
@@ -41,7 +41,7 @@ static struct rf_node *find_peer_registry(struct rf_swim *swim, uint64_t now_ns)
         size_t start = rf_random_below(&swim->random, table->count);
         for (size_t i = 0; i < table->count && swim->peer_registry.ip_size == 0; i++) {
             const struct rf_node *node = table->list[(start + i) % table->count];
-            if (rf_node_is_alive_other(node, swim->self) && rf_node_is_registry(node)) {
+            if (rf_node_is_alive_other(node, swim->self) && node->is_registry) {
                 swim->peer_registry = node->address;
             }
         }

@@ -253,7 +253,7 @@ static void sweep_after_mass_failure(struct rf_swim *swim, uint64_t now_ns)
  */
 static void replace_gossip(struct rf_swim *swim, uint64_t now_ns)
 {
-    if (!rf_node_is_registry(swim->self) || !rf_swim_all_peers_silent(swim, now_ns)) {
+    if (!swim->self->is_registry || !rf_swim_all_peers_silent(swim, now_ns)) {
         return;
     }
     size_t left = swim->has_unsynced_changes ? WITHOUT_UDP_MAX : 0;
@@ -261,7 +261,7 @@ static void replace_gossip(struct rf_swim *swim, uint64_t now_ns)
     for (size_t i = 0;
          i < swim->nodes.count && left > 0 && rf_swim_exchanges_count(swim) < TCP_PINGS_MAX; i++) {
         const struct rf_node *node = swim->nodes.list[i];
-        if (rf_node_is_alive_other(node, swim->self) && rf_node_is_registry(node)) {
+        if (rf_node_is_alive_other(node, swim->self) && node->is_registry) {
             (void)rf_swim_push_pull(swim, now_ns, rf_node_destination(node), node->link.name,
                                     RF_EXCHANGE_PERIODIC, 0);
             left--;
