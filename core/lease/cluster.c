@@ -21,6 +21,7 @@
 
 #define WAIT_MIN_NS (RF_WAIT_S_MIN * RF_S)
 #define WAIT_MAX_NS (RF_WAIT_S_MAX * RF_S)
+#define WARM_UP_NS (RF_LEASES_INCOMPLETE_S * RF_S)
 
 /* Workers rely on a confirmation for at most this long, so they stop soon if the table does. */
 enum { CONFIRMATION_MS = 500 };
@@ -371,7 +372,7 @@ void rf_lease_detect_replacement(struct rf_leases *leases, const struct rf_lease
         return;
     }
     /* The registries share the warm-up of the oldest one, so it shows the age of the cluster. */
-    const uint64_t age_ms = (RF_LEASES_INCOMPLETE_S * RF_S - leases->warm_up_left_ns) / RF_MS;
+    const uint64_t age_ms = (WARM_UP_NS - leases->warm_up_left_ns) / RF_MS;
     const uint64_t started_ms = leases->time.wall_us / 1000 - age_ms;
     if (member->group->has_returned || !rf_lease_was_registered_before(request, started_ms)) {
         return;
@@ -461,7 +462,6 @@ void rf_leases_tick(struct rf_leases *leases, struct rf_lease_time time)
     RF_ASSERT(time.now_ns >= leases->time.now_ns);
     const uint64_t elapsed_ns = time.now_ns - leases->time.now_ns;
     leases->time = time;
-    leases->warm_up_left_ns -= rf_earlier(leases->warm_up_left_ns, elapsed_ns);
     if (elapsed_ns >= RF_LEASES_SILENCE_NS) { /* this process was paused */
         reset_waits(leases);
     } else {
@@ -469,6 +469,8 @@ void rf_leases_tick(struct rf_leases *leases, struct rf_lease_time time)
         leases->visitors.renewing_ns =
             rf_earlier(leases->visitors.renewing_ns + elapsed_ns, WAIT_MAX_NS);
         if (leases->has_majority) {
+            /* Without a majority, a load balancer may keep the members away. */
+            leases->warm_up_left_ns -= rf_earlier(leases->warm_up_left_ns, elapsed_ns);
             /* Time alone does not make this registry current before it has the data. */
             const bool may_be_current =
                 leases->majority_ns >= WAIT_MIN_NS || has_data_of_majority(leases);
@@ -518,6 +520,12 @@ static bool has_member_just_returned(const struct rf_leases *leases)
     return leases->returned_ns != 0 && leases->time.now_ns - leases->returned_ns < WAIT_MIN_NS;
 }
 
+/* A registry that stays alone must deny unknown groups at some time too. */
+static bool is_warming_up(const struct rf_leases *leases)
+{
+    return leases->warm_up_left_ns > 0 && (leases->has_majority || leases->alone_ns < WARM_UP_NS);
+}
+
 static uint32_t count_differing(const struct rf_leases *leases)
 {
     uint32_t count = 0;
@@ -544,8 +552,8 @@ struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
                                  (leases->is_synchronized ? leases->resumable_waits : 0),
                 .is_unavailable = !leases->has_snapshot && !leases->had_majority &&
                                   !leases->was_alone && leases->connected_count == 1,
-                .may_lack_groups = leases->allows_leases && leases->warm_up_left_ns > 0,
-                .is_warming_up = leases->warm_up_left_ns > 0,
+                .may_lack_groups = leases->allows_leases && is_warming_up(leases),
+                .is_warming_up = is_warming_up(leases),
                 .awaits_hold = leases->holds.awaits_peer || has_member_just_returned(leases),
             },
         .has_majority = leases->has_majority,
@@ -619,7 +627,7 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
     leases->secret = config->secret;
     leases->hosts.port = config->host_probe_port;
     leases->allows_leases = config->allows_leases;
-    leases->warm_up_left_ns = RF_LEASES_INCOMPLETE_S * RF_S;
+    leases->warm_up_left_ns = WARM_UP_NS;
     reset_waits(leases);
     rf_lease_update(leases);
     return leases;

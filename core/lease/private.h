@@ -506,8 +506,8 @@ struct rf_leases {
      * waiting again, whenever `is_synchronized` is true. */
     uint64_t resumable_waits;
 
-    /* The remaining warm-up time after the start. Until it reaches 0, this registry may not know
-     * all groups yet. */
+    /* The remaining warm-up time after the start. It runs only while this registry has a majority.
+     * Until it reaches 0, this registry may not know all groups yet. */
     uint64_t warm_up_left_ns;
 };
 

@@ -76,6 +76,17 @@ static struct history histories[] = {
     HISTORY("a start waits for a TTL", 3, 3,
             "20 wipe 012; 25 state 012 stale; 25 lacks 012 1; 30 state 012 current; 49 lacks 012 1; "
             "51 lacks 012 0"),
+    HISTORY("the warm-up does not run before a registry is ready", 3, 3,
+            "20 cut 012 abc; 20 kill 012; 20 wipe 0; 110 wipe 12; 114 lacks 012 1; 139 lacks 012 1; "
+            "139 heal; 160 state 012 current; 160 lists 012 abc"),
+    HISTORY("the warm-up does not run during a pause", 1, 1,
+            "20 cut 0 a; 20 wipe 0; 21 pause 0 40; 62 lacks 0 1; 89 lacks 0 1; 91 lacks 0 0"),
+    HISTORY("the warm-up does not run while the majority is lost", 3, 3,
+            "20 cut 012 abc; 20 wipe 012; 22 cut 0 12; 22 cut 1 2; 90 heal; 90 cut 012 abc; "
+            "110 lacks 012 1; 120 lacks 012 0"),
+    HISTORY("the warm-up of a registry that was alone begins with its first majority", 3, 0,
+            "20 kill 012; 20 wipe 0; 25 state 0 alone; 60 lacks 0 0; 80 wipe 12; 109 lacks 012 1; "
+            "112 lacks 012 0", .has_gossiper = true),
     HISTORY("a start beside a current peer does not wait", 3, 3,
             "1 lacks 012 1; 31 lacks 012 0; 40 wipe 0; 40.6 state 0 current; 40.6 lacks 0 0; "
             "40.6 lists 0 abc"),
