@@ -231,7 +231,7 @@ static int get_status(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
         .members_count = rf_serf_members_count(gossip->serf),
         .alive_count = alive_count,
         .join_tries_count = gossip->joiner.tries_count,
-        .refusal = gossip->weight_refusal,
+        .refusal = gossip->refusal,
     };
     memcpy(status->join_error, gossip->joiner.error, sizeof(status->join_error));
     return 0;

@@ -200,8 +200,8 @@ void rf_driver_give_up_keys(struct rf_gossip *gossip, uint64_t now_ns)
 
 static int fail_gone(const struct rf_gossip *gossip, struct rf_error *err)
 {
-    if (gossip->weight_refusal.code < 0) {
-        return rf_error_set(err, gossip->weight_refusal.code, "%s", gossip->weight_refusal.text);
+    if (gossip->refusal.code < 0) {
+        return rf_error_set(err, gossip->refusal.code, "%s", gossip->refusal.text);
     }
     return rf_error_set(err, -ESHUTDOWN, "gossip: the node has left");
 }

@@ -164,7 +164,7 @@ struct rf_gossip {
     struct rf_driver_snapshot snapshot;
 
     /* This node's state. */
-    struct rf_error weight_refusal; /* why the join rejected our weight; code 0: it did not */
+    struct rf_error refusal; /* why the node has lost its name or its weight was rejected, if so */
     struct rf_gossip_health health; /* the service's health, as the tags publish it */
     bool
         has_new_registry; /* one has joined or changed since the tag `replicas` was last reviewed */

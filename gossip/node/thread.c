@@ -11,6 +11,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/heap.h"
+#include "core/base/text.h"
 #include "gossip/codec/tags.h"
 #include "gossip/node/member_list.h"
 
@@ -155,6 +156,10 @@ static void name_lost(struct rf_gossip *gossip, const struct rf_output *output)
     rf_log(&gossip->log, RF_LOG_ERROR,
            "name_lost name=%s other=%s text=\"%s: restart this node with another name\"",
            gossip->name, rf_address_format(&output->address, address), output->text);
+    (void)rf_error_set(&gossip->refusal, -ESHUTDOWN,
+                       "another process, at %s, has the id %s and keeps it; start this one again "
+                       "to wait for the id, or use different ids",
+                       address, RF_QUOTED(gossip->name));
     gossip->has_lost_name = true;
     gossip->close_wanted = true;
     event_put(gossip, RF_GOSSIP_EVENT_NAME_LOST, NULL);
@@ -480,7 +485,7 @@ static void stream_result(struct rf_gossip *gossip, uint64_t now_ns,
         widen_bind(gossip, now_ns);
     }
     if (result->message != NULL &&
-        rf_driver_settle_weight(gossip, now_ns, result->message, &gossip->weight_refusal) < 0) {
+        rf_driver_settle_weight(gossip, now_ns, result->message, &gossip->refusal) < 0) {
         node_close(gossip);
         return;
     }

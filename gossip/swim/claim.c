@@ -207,6 +207,9 @@ static void on_holder_answer(struct rf_swim *swim, uint64_t now_ns, struct rf_sw
     if (claim->is_join) { /* if all streams are busy, the claimant's own push/pull tells it */
         (void)rf_swim_push_pull(swim, now_ns, &claim->alive.address, claim->node->link.name,
                                 RF_EXCHANGE_PERIODIC, 0);
+    } else if (swim->self->is_registry) { /* both may be listed, as after a partition */
+        const struct rf_message holder = rf_swim_alive_message(claim->node);
+        rf_swim_send_direct(swim, &claim->alive.address, &holder);
     }
     close_claim(swim, claim, now_ns + swim->config.probe_interval_ns); /* limits the rate */
 }

@@ -420,6 +420,60 @@ static void a_moved_registry_soon_drops_a_member_that_dies_at_its_start(void **s
     assert_true(worst <= 13);
 }
 
+/* ---- two processes with one name ---- */
+
+enum { TWIN = 4 };
+
+static bool has_a_twin_lost(const struct rf_sim *sim)
+{
+    return sim->nodes[TWIN].has_lost_name || sim->nodes[sim->nodes_count - 1].has_lost_name;
+}
+
+/* The second process starts on the other side of a partition. Returns the seconds from the first
+ * contact between the registries until one process ends. */
+static double seconds_with_twins(uint64_t seed, size_t count)
+{
+    struct rf_sim sim;
+    rf_sim_init(&sim, seed);
+    sim.registries_count = 4;
+    sim.config.waits_for_name = true;
+    rf_sim_start(&sim, count);
+    const size_t second = count - 1;
+    rf_sim_kill(&sim, second);
+    rf_sim_acquaint(&sim);
+    split(&sim);
+    rf_sim_run(&sim, 40 * RF_SIM_S);
+    rf_sim_start_node(&sim, second, sim.nodes[TWIN].name);
+    rf_sim_join(&sim, second, 1);
+    rf_sim_run(&sim, 10 * RF_SIM_S + below(&sim, 60 * RF_SIM_S));
+    rf_sim_heal(&sim);
+    rf_sim_join(&sim, 0, 1); /* as when their peer stream opens */
+    const uint64_t start_ns = sim.now_ns;
+    assert_true(rf_sim_run_until(&sim, has_a_twin_lost, 10 * RF_SIM_MINUTE));
+    const double seconds = (double)(sim.now_ns - start_ns) / RF_SIM_S;
+    const size_t loser = sim.nodes[TWIN].has_lost_name ? TWIN : second;
+    const size_t winner = TWIN + second - loser;
+    rf_sim_kill(&sim, loser);
+    rf_sim_run(&sim, 15 * RF_SIM_S);
+    assert_false(sim.nodes[winner].has_lost_name);
+    for (size_t i = 0; i < sim.registries_count; i++) {
+        assert_true(rf_serf_is_alive_at(sim.nodes[i].serf, &sim.nodes[winner].address));
+    }
+    rf_sim_fini(&sim);
+    return seconds;
+}
+
+static void one_of_two_processes_with_a_name_ends_soon_after_a_partition(void **state)
+{
+    (void)state;
+    double worst = 0;
+    for (uint64_t seed = 1; seed <= 24; seed++) {
+        worst = fmax(worst, seconds_with_twins(seed, seed % 8 == 0 ? 100 : 6 + 2 * (seed % 8)));
+    }
+    print_message("one ends after at most %.1f s\n", worst);
+    assert_true(worst <= 25);
+}
+
 static void block_udp(struct rf_sim *sim, size_t index)
 {
     struct rf_sim_link link = sim->network;
@@ -461,6 +515,7 @@ int main(void)
         cmocka_unit_test(halves_that_have_purged_each_other_are_listed_again_soon),
         cmocka_unit_test(a_resumed_registry_soon_drops_the_members_that_departed_meanwhile),
         cmocka_unit_test(a_moved_registry_soon_drops_a_member_that_dies_at_its_start),
+        cmocka_unit_test(one_of_two_processes_with_a_name_ends_soon_after_a_partition),
         cmocka_unit_test(a_purged_member_without_udp_is_listed_soon_after_its_restart),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

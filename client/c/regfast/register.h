@@ -197,7 +197,8 @@ REGFAST_API const char *regfast_registration_addr(const struct regfast_registrat
  *
  * If another member has the same id, the library waits indefinitely for the id to become free. A
  * service that crashes and restarts at another address thus gets its keys back within 3 s after the
- * old instance is declared failed. Two instances that are both meant to run need different ids.
+ * old instance is declared failed. Two instances that are both meant to run need different ids. If
+ * both have joined by gossip, as in a partition, the cluster keeps one, and the other one ends.
  *
  * Errors: -ETIMEDOUT the member has not joined yet, has lost its lease or is above a quota, and the
  * message says why: the library keeps trying; -EEXIST another member has this id, or the member has
@@ -208,8 +209,9 @@ REGFAST_API const char *regfast_registration_addr(const struct regfast_registrat
  * -EPERM the weight is not allowed beside a Go registry: the registration has ended; REGFAST_ELIMIT
  * the gossip tags have no room for the default weight: the registration has ended; -EACCES all
  * registries reject the lease as invalid: the registration has ended; -EIDRM the member was deleted
- * at a registry: the registration has ended; -ESHUTDOWN the member has left; -EINVAL also if the
- * registration is NULL; -ENOMEM; REGFAST_EFORKED the registration belongs to the parent process.
+ * at a registry: the registration has ended; -ESHUTDOWN the member has left, or has lost its id to
+ * another process; -EINVAL also if the registration is NULL; -ENOMEM; REGFAST_EFORKED the
+ * registration belongs to the parent process.
  */
 REGFAST_API int regfast_registration_wait(struct regfast_registration *registration,
                                           uint32_t timeout_ms, char *errbuf, size_t errbuf_size);

@@ -40,8 +40,8 @@ static void note_state(void *context, int state)
 }
 
 /*
- * After losing a name conflict or its access, the member waits and joins again. A refusal before
- * the first join is an error in the configuration, and is final.
+ * After losing its lease to another instance, or its access, the member waits and joins again. A
+ * refusal before the first join is an error in the configuration, and is final.
  */
 static int follow_join(struct cli_member *member, uint64_t now_ns, char error[REGFAST_ERROR_SIZE])
 {
