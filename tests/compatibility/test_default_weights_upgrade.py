@@ -70,7 +70,9 @@ class Deployment:
         way = ("-lease", "-registries", first.addr) if name.startswith("lease") else ("-registries", self.seeds)
         bind = () if name.startswith("lease") else ("-bind", f"{self.cluster.ip}:0")
         identity = "-group", "web", "-id", name, "-addr", ADDR
-        self.members[name] = self.cluster.start(build.regfast, "register", "-check", "none", *identity, *way, *bind, *options, name=name)
+        self.members[name] = self.cluster.start(
+            build.regfast, "register", "-check", "none", *identity, *way, *bind, *options, name=name
+        )
         self.await_ring()
 
     def stop_member(self, name):

@@ -197,7 +197,9 @@ def secure(sh):
     sh(commands + "cp cluster/web.token .; chown -R 1000:1000 cluster; cp -rp cluster/registry /var/lib/regfast/secure")
     sh("ip addr add 10.0.0.1/32 dev lo; grep -v ^registries >/etc/regfast/registry.conf", input=options)
     sh("registry -check-config; systemctl restart regfast; regfast cluster-size -admin /var/lib/regfast/admin.sock 1")
-    service = int(client("regfast register -check none -group web -id web-1 -addr 10.0.0.11:80 &>>background.log & echo $!"))
+    service = int(
+        client("regfast register -check none -group web -id web-1 -addr 10.0.0.11:80 &>>background.log & echo $!")
+    )
     until(lambda: "10.0.0.11:80" in client("regfast match web alice", code=None))
     sh("regfast match web alice", code=5)
     until(lambda: sh("grep -l 10.0.0.11 /var/lib/regfast/registry.snapshot", code=None))
@@ -265,7 +267,9 @@ def test_from_install_to_purge(sh):
     first_commands(sh)
     safe_defaults(sh)
     sh(f"{APT} install ./first/*.deb {COMPILER}")
-    service = background(sh, "regfast register -check none -group web -id web-1 -addr 127.0.0.1:80 -registries 127.0.0.1")
+    service = background(
+        sh, "regfast register -check none -group web -id web-1 -addr 127.0.0.1:80 -registries 127.0.0.1"
+    )
     await_owner(sh, "web-1")
     libraries(sh)
     upgrade_under_load(sh)

@@ -133,7 +133,18 @@ def test_one_processor_issues_and_serves_a_certificate_and_the_other_verifies_it
     )
     regfast = *in_client, "/bin/regfast", "-ca", "/ca.pem", "-token-file", "/web.token"
     cluster.start(
-        *regfast, "register", "-check", "none", "-group", "web", "-id", "web-1", "-addr", "127.0.0.1:80", name="service", host=host
+        *regfast,
+        "register",
+        "-check",
+        "none",
+        "-group",
+        "web",
+        "-id",
+        "web-1",
+        "-addr",
+        "127.0.0.1:80",
+        name="service",
+        host=host,
     )
     until(lambda: "web-1" in host.run(*regfast, "match", "web", "alice", code=None).stdout, seconds=180)
     assert "requires TLS" in host.run(*in_client, "/bin/regfast", "groups", code=5).stderr

@@ -41,7 +41,19 @@ def test_invalid_metadata_is_refused(cluster, metas, code, message):
     assert (
         message
         in cluster.regfast(
-            "register", "-check", "none", "-group", "web", "-id", "a", "-addr", "h:1", "-registries", "127.0.0.1:1", *options, code=code
+            "register",
+            "-check",
+            "none",
+            "-group",
+            "web",
+            "-id",
+            "a",
+            "-addr",
+            "h:1",
+            "-registries",
+            "127.0.0.1:1",
+            *options,
+            code=code,
         ).stderr
     )
 

@@ -174,6 +174,19 @@ def test_bad_input_is_named(registry):
     assert "cannot be combined" in registry.get("/v1/match/web/k?next_owner=true&without=a")["message"]
     regfast = registry.cluster.build.regfast
     refuses(
-        2, "is reserved", regfast, "register", "-check", "none", "-group", "web", "-id", "b", "-addr", ":80", "-meta", "next-weight=0"
+        2,
+        "is reserved",
+        regfast,
+        "register",
+        "-check",
+        "none",
+        "-group",
+        "web",
+        "-id",
+        "b",
+        "-addr",
+        ":80",
+        "-meta",
+        "next-weight=0",
     )
     refuses(2, "-next-owner needs a group", regfast, "match", "-next-owner", "-placement", "v2", "-servers", "a", "k")

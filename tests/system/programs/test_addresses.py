@@ -252,7 +252,20 @@ def test_a_lost_address_is_warned_of_and_kept(cluster, hosts):
 def test_a_lease_without_discovery_does_not_join_the_cluster_at_an_advertised_address(cluster):
     other = cluster.registry("-allow-leases")
     given = cluster.registry("-allow-leases", "-advertise", other.addr)
-    command = "register", "-check", "none", "-group", "web", "-id", "a", "-addr", "a:80", "-no-discovery", "-registries", given.addr
+    command = (
+        "register",
+        "-check",
+        "none",
+        "-group",
+        "web",
+        "-id",
+        "a",
+        "-addr",
+        "a:80",
+        "-no-discovery",
+        "-registries",
+        given.addr,
+    )
     assert "-no-discovery needs -lease" in cluster.regfast(*command, code=2).stderr
     member = cluster.start(cluster.build.regfast, *command, "-lease", "-ttl", "2s")
     member.wait_for("joined group")
