@@ -19,6 +19,7 @@
 #include "core/base/log.h"
 #include "core/base/slice.h"
 #include "core/encoding/address.h"
+#include "core/os/server_address.h"
 #include "core/value/member.h"
 #include "gossip/base/counters.h"
 #include "gossip/base/data_dir.h"
@@ -117,6 +118,8 @@ struct rf_gossip_config {
     /* Optional. Called on the gossip thread on each state change. It must not block or call this
      * API. */
     void (*on_state)(void *context, enum rf_gossip_state state);
+    /* Optional, for `finds_server`. Called like `on_state`, with its context. */
+    rf_server_callback *on_server;
     void *on_state_context;
     /* Optional. Takes ownership of an incoming connection that starts with
      * RF_GOSSIP_PEER_STREAM_BYTE. `fd` is non-blocking, and no byte has been read. Called on the

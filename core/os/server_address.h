@@ -15,6 +15,9 @@ struct rf_server_address {
     bool is_open;              /* the server has accepted a connection there */
 };
 
+/* Is told of a change before the member advertises it. It must not block. */
+typedef void rf_server_callback(void *context, const struct rf_server_address *server);
+
 /*
  * Chooses the first address at which the server listens: `guess`, which has its port, then the
  * host's other addresses, and then loopback. If `guess` is a loopback address, those come first.

@@ -103,6 +103,8 @@ struct rf_gossip {
     bool checks_weight;      /* this node's weight must be one that the cluster allows */
     bool locks_keys;         /* only a reload changes the keys, and queries get only fingerprints */
     void (*on_state)(void *context, enum rf_gossip_state state); /* optional */
+    rf_server_callback *on_server;                               /* optional */
+    struct rf_server_address server; /* what `on_server` was last given */
     void *on_state_context;
     pthread_t thread;
     bool has_thread;                 /* `thread` was started, and must be joined */

@@ -258,6 +258,7 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
     gossip->starts_draining = config->starts_draining;
     gossip->widens_bind = config->widens_bind;
     gossip->on_state = config->on_state;
+    gossip->on_server = config->on_server;
     gossip->on_state_context = config->on_state_context;
     gossip->wake_fd = -1;
     gossip->epoll_fd = -1;

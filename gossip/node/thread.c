@@ -231,6 +231,15 @@ static void poll_state(struct rf_gossip *gossip)
     }
 }
 
+static void poll_server(struct rf_gossip *gossip)
+{
+    const struct rf_server_address *server = &gossip->advertise.server;
+    if (gossip->on_server != NULL && !rf_address_equal(&server->address, &gossip->server.address)) {
+        gossip->server = *server;
+        gossip->on_server(gossip->on_state_context, server);
+    }
+}
+
 /* Runs after the outputs, so that the new values apply only to later events. */
 static void poll_isolation(struct rf_gossip *gossip)
 {
@@ -281,6 +290,7 @@ static void outputs_do(struct rf_gossip *gossip, uint64_t now_ns)
     if (!gossip->is_open) {
         return; /* a closed node sends nothing */
     }
+    poll_server(gossip);
     for (;;) {
         /* `failures` holds all exchanges that can be in flight at once, but one packet may open
          * more than that in sequence. */

@@ -78,6 +78,13 @@ static void state_set(void *context, enum rf_gossip_state gossip_state)
     state_changed(context, states[gossip_state]);
 }
 
+static void server_changed(void *context, const struct rf_server_address *server)
+{
+    struct regfast_registration *registration = context;
+    char addr[RF_ADDRESS_TEXT_SIZE];
+    rf_own_member_set_addr(&registration->own, rf_address_format(&server->address, addr));
+}
+
 int regfast_registration_state(struct regfast_registration *registration)
 {
     RF_DEFER_CANCELLATION();
@@ -122,7 +129,7 @@ static int start_lease(struct regfast_registration *registration,
         return -EINVAL;
     }
     return rf_lease_renewer_start(&request, options->registries, options->lease, state_changed,
-                                  registration, &registration->lease, err);
+                                  server_changed, registration, &registration->lease, err);
 }
 
 /* It does not check the process, which would take a system call. */
@@ -265,6 +272,9 @@ static int registration_new(const struct regfast_register_options *options,
         const int code = -errno;
         return rf_error_set(err, code, "no descriptor for a registration: %s", rf_strerror(code));
     }
+    if (rf_own_member_add(&registration->own, options->group, options->id, options->addr) < 0) {
+        return rf_error_set(err, -ENOMEM, "no memory for a registration");
+    }
     const int code = rf_reporter_new(options, registration->runner, &registration->reporter, err);
     if (code < 0) {
         return code;
@@ -287,6 +297,7 @@ void regfast_registration_free(struct regfast_registration *registration)
         rf_gossip_free(registration->gossip);
         rf_lease_renewer_free(registration->lease);
         rf_runner_free(registration->runner);
+        rf_own_member_remove(&registration->own);
         rf_close(&registration->state_fd);
         free(registration);
     }
@@ -378,9 +389,9 @@ int regfast_register(const struct regfast_register_options *options,
         code = start_lease(registration, &known, &err);
     } else if (code == 0) {
         char *registries = strdup(known.registries);
-        code = registries == NULL
-                   ? rf_error_set(&err, -ENOMEM, "no memory for a registration")
-                   : rf_register_start_gossip(registration, &known, registries, state_set, &err);
+        code = registries == NULL ? rf_error_set(&err, -ENOMEM, "no memory for a registration")
+                                  : rf_register_start_gossip(registration, &known, registries,
+                                                             state_set, server_changed, &err);
         free(registries);
     }
     if (code == 0) {

@@ -220,7 +220,7 @@ static bool are_local(const char *const *seeds, size_t count)
 int rf_register_start_gossip(struct regfast_registration *registration,
                              const struct regfast_register_options *options, char *registries,
                              void (*on_state)(void *context, enum rf_gossip_state state),
-                             struct rf_error *err)
+                             rf_server_callback *on_server, struct rf_error *err)
 {
     const char *seeds[RF_GOSSIP_SEEDS_MAX];
     uint8_t key_bytes[RF_KEY_SIZE_MAX];
@@ -235,6 +235,7 @@ int rf_register_start_gossip(struct regfast_registration *registration,
         return code;
     }
     config.on_state = on_state;
+    config.on_server = on_server;
     config.seeds = seeds;
     config.seeds_count = (size_t)seeds_count;
     if (options->gossip->bind == NULL && options->gossip->bind_advertise == NULL &&

@@ -12,14 +12,14 @@
 
 /*
  * Validates the options, and starts registration->gossip. `registries` is a copy of that option,
- * which this function changes. `on_state` gets the registration as its context.
+ * which this function changes. The callbacks get the registration as their context.
  * Errors: as regfast_register.
  */
 RF_NODISCARD int
 rf_register_start_gossip(struct regfast_registration *registration,
                          const struct regfast_register_options *options, char *registries,
                          void (*on_state)(void *context, enum rf_gossip_state state),
-                         struct rf_error *err);
+                         rf_server_callback *on_server, struct rf_error *err);
 
 struct rf_runner_transport rf_register_gossip_transport(struct regfast_registration *registration);
 

@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
+#include "client/c/replica/own_members.h"
 #include "core/value/member.h"
 #include "core/value/meta.h"
 #include "gossip/gossip.h"
@@ -29,6 +30,7 @@ struct regfast_registration {
     int state_fd;                     /* eventfd, signaled when the state changes */
     void (*on_state)(void *context, int state);
     void *on_state_context;
+    struct rf_own_member own;
     char addr[RF_NAME_SIZE_MAX + 1];            /* as configured */
     char advertised_addr[RF_NAME_SIZE_MAX + 1]; /* as advertised, with the host filled in */
     /* Of the tags in rf_member_fields; "": unset. */

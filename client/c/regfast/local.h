@@ -86,7 +86,7 @@ REGFAST_API int regfast_local_owners(struct regfast_reader *reader, const void *
 
 /* Whether one member owns one key, according to the local copy. */
 struct regfast_ownership {
-    int is_mine; /* 1: the key's owner has the given id */
+    int is_mine; /* 1: the key's owner has the given id, and has not replaced this process */
     /* 1: a current registry has answered a heartbeat that was sent less than twice the client's
      * `heartbeat_ms` ago. 0: this process is cut off or was paused, or its registry is alone or
      * stale, so other members may have taken over its keys */
@@ -100,20 +100,30 @@ struct regfast_ownership {
 };
 
 /*
- * Finds whether the member `id` owns a key, in the local copy. It reads the clock, and uses no
- * lock. In a partition, another member may serve the key too. To limit that at the price of
- * availability, refuse requests unless `is_current` is set, but keep the state. A pause during
- * which the monotonic clock stands still, such as a suspend of the host, goes unnoticed until the
- * next heartbeat.
- * Errors: -EINVAL an argument is NULL, or the key is longer than REGFAST_KEY_SIZE_MAX;
- * REGFAST_EFORKED the reader belongs to the parent process.
+ * Finds whether the member `id` owns a key, in the local copy. If this process has registered that
+ * id in the group, the owner must also have its address. It reads the clock, and takes a lock only
+ * if `id` or an address has changed. In a partition, another member may serve the key too. To limit
+ * that at the price of availability, refuse requests unless `is_current` is set, but keep the
+ * state. A pause during which the monotonic clock stands still, such as a suspend of the host, goes
+ * unnoticed until the next heartbeat. Errors: -EINVAL an argument is NULL, or the key is longer
+ * than REGFAST_KEY_SIZE_MAX; REGFAST_EFORKED the reader belongs to the parent process.
  */
 REGFAST_API int regfast_local_ownership(struct regfast_reader *reader, const char *id,
                                         const void *key, size_t key_size,
                                         struct regfast_ownership *ret_ownership);
 
 /*
- * Collects the keys that one member loses and gains.
+ * Tells whether a member that a lookup or a list names has replaced this process. Returns 1 if this
+ * process has a registration with that group and id, but none of those advertises `addr`, and
+ * otherwise 0. A registration counts until it is freed, and does not count in a forked child.
+ * Threads: any.
+ * Errors: -EINVAL an argument is NULL.
+ */
+REGFAST_API int regfast_is_replaced(const char *group, const char *id, const char *addr);
+
+/*
+ * Collects the keys that one member loses and gains. A process that another one has replaced loses
+ * all keys, and gains none until it has its id back.
  * Threads: any. A forked child must create its own.
  */
 struct regfast_tracker;

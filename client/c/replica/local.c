@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "client/c/replica/options.h"
+#include "client/c/replica/own_members.h"
 #include "client/c/replica/private.h"
 #include "client/c/replica/replica.h"
 #include "core/balance/balancer.h"
@@ -28,6 +29,7 @@ struct regfast_reader {
     struct rf_hazard_record *record;
     size_t scans_count; /* not yet added to the replica's */
     struct rf_balancer balancer;
+    struct rf_replaced_cache replaced;
 };
 
 int rf_replica_reader_new(struct rf_replica *replica, struct regfast_reader **ret_reader)
@@ -415,7 +417,9 @@ int regfast_local_ownership(struct regfast_reader *reader, const char *id, const
     if (!has_owner) {
         ret_ownership->owner = (struct regfast_owner){0};
     }
-    ret_ownership->is_mine = has_owner && strcmp(ret_ownership->owner.id, id) == 0;
+    ret_ownership->is_mine = has_owner && strcmp(ret_ownership->owner.id, id) == 0 &&
+                             !rf_is_replaced_cached(&reader->replaced, reader->replica->group, id,
+                                                    ret_ownership->owner.addr);
     ret_ownership->is_current = rf_clock_ns() < rf_earlier(before_ns, after_ns);
     return 0;
 }

@@ -202,7 +202,7 @@ void rf_moves_add(struct rf_moves *moves, const char *id, const struct rf_view *
                   const struct rf_view *after)
 {
     const bool was_absent = note_since(moves, id, before, after);
-    if (before == NULL || before->ring == NULL || after->ring == NULL ||
+    if (before == NULL || before->ring == NULL || after == NULL || after->ring == NULL ||
         rf_placement_spec_compare(before->spec, after->spec) != 0 || was_absent) {
         add(&moves->lost, id, before, NULL);
         add(&moves->gained, id, after, NULL);

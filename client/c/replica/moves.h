@@ -35,7 +35,7 @@ struct rf_moves {
 };
 
 /*
- * Records what the member `id` loses and gains when `before` becomes `after`. `before` may be
+ * Records what the member `id` loses and gains when `before` becomes `after`. Either may be
  * NULL for no view. For a key that has moved before, the newer peer replaces the older.
  * Cost: O(points) if the rings differ.
  */

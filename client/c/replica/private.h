@@ -38,7 +38,7 @@ struct rf_replica {
     /* Only the writer uses these, except that any thread may read `has_met_unsure`. */
     uint64_t scans_since_ns;
     uint64_t size_max; /* the most bytes that the members may take, and separately the ring */
-    char group[RF_NAME_SIZE_MAX + 1];
+    char group[RF_NAME_SIZE_MAX + 1]; /* constant, so readers may use it too */
     /* The address of the registry that is connected, or was last. */
     char server[sizeof(((struct regfast_watch_status *)NULL)->registry)];
 

@@ -22,6 +22,7 @@ struct regfast_tracker {
     struct rf_moves moves;
     bool is_current;        /* as last reported */
     uint64_t periods_count; /* the replica's, as last reported */
+    bool is_replaced;       /* in the last recorded view, another process has the id */
     char id[REGFAST_NAME_SIZE];
 };
 
@@ -51,12 +52,25 @@ static void arm(const struct regfast_tracker *tracker, uint64_t now_ns)
     }
 }
 
+/* A view in which another process has the id counts as one without keys. */
+static void record(struct regfast_tracker *tracker, const struct rf_view *before,
+                   const struct rf_view *after)
+{
+    const struct rf_member *member =
+        after->group == NULL ? NULL : rf_group_member(after->group, rf_slice_text(tracker->id));
+    const bool is_replaced = member != NULL && regfast_is_replaced(tracker->replica->group,
+                                                                   tracker->id, member->addr) == 1;
+    rf_moves_add(&tracker->moves, tracker->id, tracker->is_replaced ? NULL : before,
+                 is_replaced ? NULL : after);
+    tracker->is_replaced = is_replaced;
+}
+
 /* ---- for the writer ---- */
 
 void rf_trackers_record(struct rf_replica *replica, const struct rf_view *next)
 {
     RF_LIST_EACH(tracker, &replica->trackers, struct regfast_tracker, link) {
-        rf_moves_add(&tracker->moves, tracker->id, rf_replica_view(replica), next);
+        record(tracker, rf_replica_view(replica), next);
     }
 }
 
@@ -126,7 +140,7 @@ int rf_tracker_new(struct rf_replica *replica, const char *id, struct regfast_tr
     strcpy(tracker->id, id);
     (void)pthread_mutex_lock(&replica->mutex); /* also keeps the writer from retiring the view */
     tracker->periods_count = replica->periods_count;
-    rf_moves_add(&tracker->moves, id, NULL, rf_replica_view(replica));
+    record(tracker, NULL, rf_replica_view(replica));
     rf_list_append(&replica->trackers, &tracker->link);
     arm(tracker, rf_clock_ns());
     (void)pthread_mutex_unlock(&replica->mutex);

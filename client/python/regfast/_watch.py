@@ -360,7 +360,8 @@ class Watch:
 
     def ownership(self, id: str, key: bytes | str) -> Ownership:
         """Finds whether the member `id` owns a key, and whether the copy is current. Serve the key if
-        `is_mine` is true, so that the service outlives its registries."""
+        `is_mine` is true, so that the service outlives its registries. If this process has registered
+        `id`, the keys of a process that has the same id at another address are not its own."""
         found = _library.COwnership()
         data = key_of(key)
         self._lookup("regfast_local_ownership", bytes_of(id, "id"), data, len(data), found)

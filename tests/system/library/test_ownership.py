@@ -4,6 +4,7 @@
 import asyncio
 import contextlib
 import copy
+import os
 import select
 import threading
 import time
@@ -84,6 +85,82 @@ def test_iteration_ends_when_the_tracker_is_closed(regfast, registry, watch):
     for moves in watch.track("a"):
         if moves.gained:
             threading.Timer(0.01, watch.close).start()
+
+
+def answers(regfast, watch):
+    """The statuses of the middleware, without `accept` and with each of its values."""
+    statuses = set()
+
+    async def send(message):
+        if "status" in message:
+            statuses.add(message["status"])
+
+    async def app(_scope, _receive, send):
+        await send({"type": "http.response.start", "status": 200})
+
+    for accept in None, "zone", "spread":
+        middleware = regfast.ASGIMiddleware(app, watch=watch, id="a", key=lambda _: "k", accept=accept)
+        asyncio.run(middleware({"type": "http"}, None, send))
+    return statuses
+
+
+@python
+@pytest.mark.parametrize("addr", ["localhost:8081", ":8081"])
+def test_a_replaced_process_has_no_keys_until_its_id_is_free(regfast, registry, watch, addr):
+    with regfast.register("web", id="a", addr=addr, registries=registry.addr, lease=True, ttl=3, drain=0):
+        until(lambda: mine(watch) == set(KEYS))
+        assert answers(regfast, watch) == {200}
+        tracker = watch.track("a")
+        assert tracker.wait(TIMEOUT_S).gained
+
+        successor = registry.cluster.leased_service([registry], "web", "a", "other:80")
+        until(lambda: watch.match("k").addr == "other:80")
+        assert not mine(watch) and answers(regfast, watch) == {421}
+        for weight in 1000, 0:  # the successor loses keys, and gains them again
+            put(registry, "b", weight)
+            until(lambda: any(watch.match(key).id == "b" for key in KEYS) == bool(weight))
+        moves = tracker.wait(TIMEOUT_S)
+        assert all(moves.lost_to(key) for key in KEYS) and not moves.gained
+
+        successor.stop()
+        until(lambda: mine(watch) == set(KEYS))
+        moves = tracker.wait(TIMEOUT_S)
+        assert all(moves.gained_from(key) for key in KEYS) and not moves.lost
+        assert answers(regfast, watch) == {200}
+
+
+@python
+@pytest.mark.parametrize("addr", ["localhost:8081", ":8081", "0.0.0.0:8081"])
+def test_a_gossiping_process_has_no_keys_while_it_waits_for_its_id(regfast, cluster, registry, watch, addr):
+    holder = registry.service("web", "a", "other:80")
+    until(lambda: mine(watch))  # a process without a registration can compare only the id
+    options = {"registries": registry.gossip, "bind": f"{cluster.ip}:0", "drain": 0, "timeout": 0}
+    with regfast.register("web", id="a", addr=addr, **options):
+        assert not mine(watch)
+        holder.stop()
+        until(lambda: mine(watch) == set(KEYS))
+
+
+@python
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_only_the_open_registrations_of_this_process_and_group_count(regfast, cluster, registry, watch):
+    def register(group, addr):
+        nowhere = f"{cluster.ip}:{cluster.reserve_port()}"
+        return regfast.register(group, id="a", addr=addr, registries=nowhere, lease=True, drain=0, timeout=0)
+
+    put(registry, "a")
+    until(lambda: mine(watch))
+    with register("db", "other:80"):
+        assert mine(watch)
+    with register("web", "other:80"):
+        assert not mine(watch)
+        with register("web", "a:80"):
+            assert mine(watch)
+        assert not mine(watch)
+        if (child := os.fork()) == 0:
+            os._exit(regfast._library.lib.regfast_is_replaced(b"web", b"a", b"a:80"))
+        assert os.waitpid(child, 0)[1] == 0
+    assert mine(watch)
 
 
 @python

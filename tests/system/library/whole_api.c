@@ -165,6 +165,7 @@ static void check_lookups(void)
     struct regfast_ownership *ownership = NEW(regfast_ownership, 1);
     CHECK(regfast_local_ownership(reader, remote[1].id, "bob", 3, ownership) == 0 &&
           ownership->is_mine);
+    CHECK(regfast_is_replaced("no such group", ownership->owner.id, ownership->owner.addr) == 0);
     struct regfast_match_options *options = NEW(regfast_match_options, 1);
     *options = (struct regfast_match_options){
         .size = sizeof(struct regfast_match_options), .zone = "none", .spread = 1, .cost = 2};

@@ -48,7 +48,8 @@ struct rf_lease_renewer {
     pthread_cond_t has_stepped; /* broadcast after each step of the thread */
     int wake_fd;                /* an eventfd that wakes the thread */
     rf_lease_state_callback *on_state;
-    void *context; /* for `on_state` */
+    rf_server_callback *on_server;
+    void *context; /* for both callbacks */
 
     /* The request. */
     struct rf_credentials credentials;
@@ -403,6 +404,7 @@ static bool update_addr(struct rf_lease_renewer *renewer, uint64_t now_ns)
         return false;
     }
     (void)rf_address_format(&renewer->addr_guess.server.address, renewer->addr);
+    renewer->on_server(renewer->context, &renewer->addr_guess.server);
     return true;
 }
 
@@ -667,8 +669,9 @@ static void destroy(struct rf_lease_renewer *renewer)
 
 int rf_lease_renewer_start(const struct rf_lease_request *request, const char *registries,
                            const struct regfast_lease_options *options,
-                           rf_lease_state_callback *on_state, void *context,
-                           struct rf_lease_renewer **ret_renewer, struct rf_error *err)
+                           rf_lease_state_callback *on_state, rf_server_callback *on_server,
+                           void *context, struct rf_lease_renewer **ret_renewer,
+                           struct rf_error *err)
 {
     struct rf_lease_renewer *renewer =
         calloc(1, sizeof(*renewer) + rf_fields_size(rf_lease_fields, &request->lease));
@@ -679,6 +682,7 @@ int rf_lease_renewer_start(const struct rf_lease_request *request, const char *r
     renewer->wake_fd = -1;
     renewer->discovers = options->no_discovery == 0;
     renewer->on_state = on_state;
+    renewer->on_server = on_server;
     renewer->context = context;
     (void)rf_error_set(&renewer->status, -ETIMEDOUT, "not registered yet: no registry has replied");
     const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(options);

@@ -22,6 +22,7 @@
 #include "client/c/member/lifecycle/runner.h"
 #include "client/c/regfast.h"
 #include "core/base/error.h"
+#include "core/os/server_address.h"
 #include "core/value/lease.h"
 
 struct rf_lease_renewer;
@@ -35,12 +36,11 @@ typedef void rf_lease_state_callback(void *context, int state);
  * in. `registries` is "HOST:PORT,...". `options` has the credentials and `no_discovery`.
  * Errors: -EINVAL, -ENOMEM, -EMFILE, -EAGAIN; those of rf_credentials_init.
  */
-RF_NODISCARD int rf_lease_renewer_start(const struct rf_lease_request *request,
-                                        const char *registries,
-                                        const struct regfast_lease_options *options,
-                                        rf_lease_state_callback *on_state, void *context,
-                                        struct rf_lease_renewer **ret_renewer,
-                                        struct rf_error *err);
+RF_NODISCARD int
+rf_lease_renewer_start(const struct rf_lease_request *request, const char *registries,
+                       const struct regfast_lease_options *options,
+                       rf_lease_state_callback *on_state, rf_server_callback *on_server,
+                       void *context, struct rf_lease_renewer **ret_renewer, struct rf_error *err);
 
 /* Waits briefly for a pending change, and closes the connection without a DELETE. May be NULL. */
 void rf_lease_renewer_free(struct rf_lease_renewer *renewer);
