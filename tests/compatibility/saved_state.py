@@ -12,7 +12,7 @@ sys.path.append(str(TOP / "tests/system/kubernetes"))
 from replay_server import ReplayServer, endpoint_slice  # noqa: E402
 
 OPTIONS = "-allow-leases", "-workers", 1, "-gossip-option", "leave-propagate=1ms"
-IMPORT = "-etcd-import", "grpc:services"
+IMPORT = "-etcd-import", "grpc:services", "-lease-store", "etcd"
 FIELDS = "addr", "weight", "meta", "source", "in_ring"
 
 

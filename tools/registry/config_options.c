@@ -286,7 +286,7 @@ static const struct rf_option table[] = {
     {.name = "lease-store",
      .value_name = "STORE",
      .help = "Where leases are kept: embedded in the registries, or in etcd, which adds fencing "
-             "tokens. Use embedded to add -etcd-import to a cluster that does not use -etcd yet. "
+             "tokens. -etcd-import requires it; use embedded if the cluster has no -etcd yet. "
              "Changing the store needs a stop of all registries, and loses the leases and their "
              "drains, weights and pins. Default: etcd with -etcd, otherwise embedded.",
      .type = RF_OPTION_CHOICE,

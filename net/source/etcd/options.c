@@ -142,6 +142,11 @@ static int check_combination(const struct rf_etcd_options *options, struct rf_er
         bool is_met;
     } rules[] = {
         {"import", options->imports_text, "-etcd", options->urls != NULL},
+        /* Either default would silently move the leases of some clusters to the other store. */
+        {"import", options->imports_text,
+         "-lease-store: write -lease-store etcd if this cluster already runs with -etcd, and "
+         "otherwise -lease-store embedded",
+         options->lease_store != NULL},
         {"ca-file", options->ca_file, "-etcd with https URLs", has_tls},
         {"cert-file", options->cert_file, "-etcd with https URLs", has_tls},
         {"cert-file", options->cert_file, "-etcd-key-file", options->key_file != NULL},

@@ -19,7 +19,7 @@ def etcd(cluster):
 
 
 def importing(cluster, etcd, imports, *options):
-    return cluster.registry("-etcd", etcd.urls, *(f"-etcd-import={each}" for each in imports.split()), *options)
+    return cluster.registry("-etcd", etcd.urls, "-lease-store", "etcd", *(f"-etcd-import={each}" for each in imports.split()), *options)
 
 
 def finding(registry, check):

@@ -291,6 +291,7 @@ def test_services_of_the_go_naming_package(cluster, etcd):
         ("-etcd http://a -etcd-import dubbo:a", "'dubbo:a': expected FORMAT:PREFIX, with the format grpc, go-zero"),
         ("-etcd http://a -etcd-import kratos", "expected FORMAT:PREFIX"),
         ("-etcd http://a -etcd-import grpc:regfast/members", "need no import"),
+        ("-etcd http://a -etcd-import grpc:a", "write -lease-store etcd if this cluster already runs with -etcd"),
         ("-lease-store etcd", "-lease-store etcd needs -etcd"),
         ("-lease-store raft", "'raft'"),
         ("-etcd http://a -lease-store embedded", "add -etcd-import, or remove -etcd"),

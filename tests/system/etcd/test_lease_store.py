@@ -204,7 +204,7 @@ def test_doctor_reports_registries_with_different_stores(cluster, etcd):
         ("", "embedded"),
         ("-lease-store embedded", "embedded"),
         ("-etcd http://a", "etcd"),
-        ("-etcd http://a -etcd-import grpc:a", "etcd"),
+        ("-etcd http://a -etcd-import grpc:a -lease-store etcd", "etcd"),
         ("-etcd http://a -etcd-import grpc:a -lease-store embedded", "embedded"),
     ],
 )

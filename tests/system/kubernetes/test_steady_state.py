@@ -598,6 +598,7 @@ def test_resources_level_off(cluster, regfast, settings):
     else:
         etcd = cluster.etcd(1, "--auto-compaction-retention", "5m", hosts=True)
         with_etcd = *kubernetes, "-etcd", etcd.urls, "-etcd-import", "grpc:services"
+        with_etcd += () if soak.previous else ("-lease-store", "etcd")
         sites = [
             Site(cluster, "embedded", kubernetes, drivers, soak.seed),
             Site(cluster, "etcd", with_etcd, drivers, soak.seed, etcd),

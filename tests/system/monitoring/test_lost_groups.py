@@ -38,7 +38,7 @@ def await_removal(registry, *groups):
 
 
 def test_services_in_etcd_are_down_from_their_expiry_until_they_return(cluster, etcd):
-    registry = cluster.registry("-etcd", etcd.urls, *IMPORTS)
+    registry = cluster.registry("-etcd", etcd.urls, "-lease-store", "etcd", *IMPORTS)
     lease = register(etcd)
     await_groups(registry)
     assert down_groups(registry) == set()
@@ -57,7 +57,7 @@ def test_services_in_etcd_are_down_from_their_expiry_until_they_return(cluster, 
 
 @pytest.mark.parametrize("prefix", ["services/web", "regfast/members/web"], ids=["imported", "own keys"])
 def test_only_the_last_key_of_a_service_counts(cluster, etcd, prefix):
-    registry = cluster.registry("-etcd", etcd.urls, "-etcd-import=grpc:services")
+    registry = cluster.registry("-etcd", etcd.urls, "-lease-store", "etcd", "-etcd-import=grpc:services")
     running = set()
     for change in "+a", "+b", "+c", "-a", "+d", "-b", "-c":
         name = change[1]
@@ -74,7 +74,7 @@ def test_a_restart_reports_the_saved_services_that_are_gone_unless_the_imports_h
     imports = "-etcd-import=grpc:services", "-etcd-import=grpc:others"
     keys = {f"{prefix}/a": endpoint() for prefix in ("services/gone", "others/dropped", "regfast/members/own")}
     etcd.put_all(keys)
-    registry = cluster.registry("-etcd", etcd.urls, *imports, "-data-dir", cluster.dir / "data")
+    registry = cluster.registry("-etcd", etcd.urls, "-lease-store", "etcd", *imports, "-data-dir", cluster.dir / "data")
     await_groups(registry, {"gone", "dropped", "own"})
     until(lambda: registry.request("GET", "/readyz").status == 200)
     registry.stop()
@@ -95,7 +95,7 @@ def test_a_restart_reports_the_saved_services_that_are_gone_unless_the_imports_h
 @pytest.mark.full
 @pytest.mark.timeout(600)
 def test_an_outage_of_etcd_is_no_loss_but_an_emptied_etcd_is(cluster, etcd):
-    registry = cluster.registry("-etcd", etcd.urls, *IMPORTS)
+    registry = cluster.registry("-etcd", etcd.urls, "-lease-store", "etcd", *IMPORTS)
     register(etcd)
     await_groups(registry)
     etcd.kill()
