@@ -338,6 +338,12 @@ static const struct rf_option table[] = {
      .type = RF_OPTION_TEXT,
      .scope = HELP_ETCD,
      .text = &values.etcd.password_file},
+    {.name = "etcd-allow-plaintext-password",
+     .help = "Send etcd's password to http URLs of other hosts too. Anyone on the path can then "
+             "read it. Default: only to loopback addresses and localhost.",
+     .type = RF_OPTION_FLAG,
+     .scope = HELP_ETCD,
+     .flag = &values.etcd.allows_plaintext_password},
     {.name = "host-probe-port",
      .value_name = "PORT",
      .help = "Probe the hosts of leased members at this closed TCP port, such as 9, so that the "

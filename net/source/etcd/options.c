@@ -164,6 +164,35 @@ static int check_combination(const struct rf_etcd_options *options, struct rf_er
     return 0;
 }
 
+/* Of names only localhost counts, because any other may lead elsewhere at the next connection. */
+static bool is_on_loopback(const char *endpoint)
+{
+    struct rf_host_port host_port;
+    struct rf_address address;
+    return rf_host_port_parse(endpoint + strlen("http://"), PORT_DEFAULT, &host_port, NULL) == 0 &&
+           (strcmp(host_port.host, "localhost") == 0 ||
+            (rf_host_is_ip(host_port.host) &&
+             rf_host_port_resolve(&host_port, &address, 1, NULL) == 1 &&
+             rf_address_is_loopback(&address)));
+}
+
+static int check_password_is_protected(const struct rf_etcd_options *options, struct rf_error *err)
+{
+    if (options->password_file == NULL || options->allows_plaintext_password) {
+        return 0;
+    }
+    for (size_t i = 0; i < options->endpoints_count; i++) {
+        const char *endpoint = options->endpoints[i];
+        if (!is_tls(endpoint) && !is_on_loopback(endpoint)) {
+            return rf_error_set(err, -EINVAL,
+                                "option -etcd: %s: a password is sent in plaintext only to "
+                                "loopback; use https, or add -etcd-allow-plaintext-password",
+                                RF_QUOTED(endpoint));
+        }
+    }
+    return 0;
+}
+
 static int choose_store(struct rf_etcd_options *options, struct rf_error *err)
 {
     if (options->lease_store == NULL) {
@@ -209,7 +238,8 @@ int rf_etcd_options_parse(struct rf_etcd_options *options, struct rf_error *err)
     if (code < 0) {
         return code;
     }
-    return check_combination(options, err);
+    code = check_combination(options, err);
+    return code < 0 ? code : check_password_is_protected(options, err);
 }
 
 int rf_etcd_options_check_files(const struct rf_etcd_options *options, struct rf_error *err)

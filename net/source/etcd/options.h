@@ -25,6 +25,7 @@ struct rf_etcd_options {
     const char *key_file;
     const char *user;
     const char *password_file;
+    bool allows_plaintext_password;
 
     /* etcd stores the leases, and the members under `prefix`. Otherwise the registry reads only the
      * imported keys, and writes nothing. */

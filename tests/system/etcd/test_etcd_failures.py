@@ -80,7 +80,9 @@ def test_one_name_with_several_addresses(cluster):
     (cluster.dir / "hosts").write_text("".join(f"{node.ip} etcd.test\n" for node in etcd.nodes))
     host.run("mount", "--bind", cluster.dir / "hosts", "/etc/hosts")
     etcd.put(key("a"), endpoint())
-    registry = cluster.registry("-etcd", "http://etcd.test", "-etcd-import", "grpc:api,grpc:b,grpc:c", "-lease-store", "etcd", host=host)
+    registry = cluster.registry(
+        "-etcd", "http://etcd.test", "-etcd-import", "grpc:api,grpc:b,grpc:c", "-lease-store", "etcd", host=host
+    )
     token = await_token(registry, "a")
     with etcd.nodes[0].process.paused():
         for name in (key("b"), "api/b"):

@@ -288,7 +288,9 @@ def cause_outage(etcd, registry):
 def services(cluster):
     etcd = cluster.etcd()
     leases = register_services(etcd, (1, 2, 3, 4))
-    registry = start(cluster, etcd, "-etcd-import", "go-zero:imported", "-lease-store", "etcd", "-data-dir", cluster.dir / "data")
+    registry = start(
+        cluster, etcd, "-etcd-import", "go-zero:imported", "-lease-store", "etcd", "-data-dir", cluster.dir / "data"
+    )
     await_services(registry, "current", (1, 2, 3, 4))
     revoke(etcd, [leases.pop()])
     await_services(registry, "current", (1, 2, 3))

@@ -19,7 +19,9 @@ def etcd(cluster):
 
 
 def importing(cluster, etcd, imports, *options):
-    return cluster.registry("-etcd", etcd.urls, "-lease-store", "etcd", *(f"-etcd-import={each}" for each in imports.split()), *options)
+    return cluster.registry(
+        "-etcd", etcd.urls, "-lease-store", "etcd", *(f"-etcd-import={each}" for each in imports.split()), *options
+    )
 
 
 def finding(registry, check):

@@ -299,9 +299,22 @@ def test_services_of_the_go_naming_package(cluster, etcd):
         ("-etcd http://a -etcd-ca-file ca.pem", "-etcd-ca-file needs -etcd with https URLs"),
         ("-etcd https://a -etcd-cert-file cert.pem", "-etcd-cert-file needs -etcd-key-file"),
         ("-etcd http://a -etcd-user me", "-etcd-user needs -etcd-password-file"),
-        ("-etcd http://a -etcd-user me -etcd-password-file /none", "-etcd-password-file: /none"),
+        ("-etcd https://a -etcd-user me -etcd-password-file /none", "-etcd-password-file: /none"),
+        ("-etcd http://a -etcd-user me -etcd-password-file /none", "use https, or add -etcd-allow-plaintext-password"),
+        ("-etcd http://localhost,http://10.0.0.1 -etcd-user me -etcd-password-file /none", "'http://10.0.0.1:2379': a"),
+        ("-etcd http://127.0.0.1.test -etcd-user me -etcd-password-file /none", "in plaintext only to loopback"),
     ],
 )
 def test_invalid_options(cluster, options, text):
     for mode in ((), ("-check-config",)):
         assert "secret" not in refuses(2, text, *cluster.registry_command(*options.split(), *mode))
+
+
+@pytest.mark.parametrize(
+    "options",
+    ["https://a", "http://127.0.0.2,http://[::1],http://localhost", "http://a -etcd-allow-plaintext-password"],
+)
+def test_where_a_password_may_be_sent(cluster, options):
+    (cluster.dir / "password").write_text("secret\n")
+    credentials = "-etcd-user", "me", "-etcd-password-file", cluster.dir / "password"
+    run(*cluster.registry_command("-etcd", *options.split(), *credentials, "-check-config"))
