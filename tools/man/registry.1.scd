@@ -181,9 +181,9 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	is 2379.
 
 *-lease-store* STORE
-	Where leases are kept: embedded in the registries, or in etcd, which adds fencing tokens. Use embedded to add
-	\-etcd-import to a cluster that does not use -etcd yet. Changing the store needs a stop of all registries, and loses the
-	leases and their drains, weights and pins. Default: etcd with -etcd, otherwise embedded.
+	Where leases are kept: embedded in the registries, or in etcd, which adds fencing tokens. -etcd-import requires it; use
+	embedded if the cluster has no -etcd yet. Changing the store needs a stop of all registries, and loses the leases and
+	their drains, weights and pins. Default: etcd with -etcd, otherwise embedded.
 
 *-etcd-prefix* PREFIX
 	Store members and leases under PREFIX/. Must be the same on all registries. Default: regfast.
@@ -206,6 +206,10 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 
 *-etcd-password-file* FILE
 	Password of -etcd-user. It is read for each authentication.
+
+*-etcd-allow-plaintext-password*
+	Send etcd's password to http URLs of other hosts too. Anyone on the path can then read it. Default: only to loopback
+	addresses and localhost.
 
 ## Kubernetes
 

@@ -87,7 +87,9 @@ def test_a_restart_reports_the_saved_services_that_are_gone_unless_the_imports_h
 
     registry.stop()
     etcd.put("services/new/a", endpoint())
-    registry = cluster.registry("-etcd", etcd.urls, imports[0], "-data-dir", cluster.dir / "data")
+    registry = cluster.registry(
+        "-etcd", etcd.urls, "-lease-store", "etcd", imports[0], "-data-dir", cluster.dir / "data"
+    )
     await_groups(registry, {"new"})
     assert not registry.members("dropped") and down_groups(registry) == set()
 
