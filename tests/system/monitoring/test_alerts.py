@@ -72,12 +72,12 @@ def test_a_real_prometheus_runs_the_dashboard_and_the_rules(cluster):
     assert len(queries) > 20
     for query in queries:
         until(lambda: prometheus.query(query), query)
-    for variable in dashboard["templating"]["list"][1:]:
-        series, label = re.fullmatch(r"label_values\((.*), (\w+)\)", expand(variable["query"])).groups()
-        assert prometheus.get(f"label/{label}/values", **{"match[]": series})
+    job = dashboard["templating"]["list"][1]  # test_target_labels.py has the variable for groups
+    series, label = re.fullmatch(r"label_values\((.*), (\w+)\)", job["query"]).groups()
+    assert prometheus.get(f"label/{label}/values", **{"match[]": series})
 
     # A rule with a misspelled name or label would pass its tests, and never fire.
-    for selector in set(re.findall(r"\b(?:regfast|process)_\w+(?:\{[^}]*\})?", RULES)):
+    for selector in set(re.findall(r"\b(?:regfast|process)_\w+(?:\{[^}]*\})?", RULES.replace("exported_", ""))):
         until(lambda: prometheus.query(selector), selector)
 
     # The group's first event, which is also its last member's.

@@ -1,17 +1,21 @@
 # SPDX-License-Identifier: MIT
-"""With the manual's job, the rules and the dashboard work although the targets have labels that are named like ours.
+"""The rules and the dashboard work although the targets have labels that are named like ours.
 
-honor_labels protects only the series that have such a label. All others get the target's, which can break a join.
+By default, Prometheus renames ours to exported_NAME. With honor_labels, only the series that lack such a label get the
+target's, which can break a join.
 """
 
 import json
 import re
 import shutil
 
+import pytest
 from harness import TOP, need, run, until, until_equal
 from harness.prometheus import MONITORING, Prometheus
 
 PAGE = (TOP / "docs/operations/monitoring.md").read_text(encoding="utf-8")
+DASHBOARD = json.loads((MONITORING / "dashboard.json").read_text(encoding="utf-8"))
+LABELLED = "regfast-honoring", "regfast-renaming"
 FOREIGN = "of-target-"  # starts the value of each target label
 
 
@@ -43,10 +47,11 @@ def queries_of(prometheus):
     for group in prometheus.get("rules")["groups"]:
         for rule in group["rules"]:
             yield re.sub(r" (==|!=|[<>]=?) ", r" \1 bool ", rule["query"]), rule["annotations"]["summary"]
-    for panel in json.loads((MONITORING / "dashboard.json").read_text(encoding="utf-8"))["panels"]:
+    for panel in DASHBOARD["panels"]:
         for target in panel.get("targets", []):
-            query = target["expr"].replace("$group", ".*").replace("$__rate_interval", "5m")
-            yield query, target.get("legendFormat", "")
+            for group in (".*", "web") if "$group" in target["expr"] else ("",):
+                query = target["expr"].replace("$group", group).replace("$__rate_interval", "5m")
+                yield query, target.get("legendFormat", "")
 
 
 def series_of(prometheus, job, query):
@@ -60,7 +65,8 @@ def result_of(prometheus, job, query):
     has_exact_values = " bool " in query or not re.search(r"rate\(|increase\(|time|_age_|memory|connections", query)
     result = []
     for series in series_of(prometheus, job, query):
-        labels = {name: value for name, value in series["metric"].items() if not value.startswith(FOREIGN)}
+        own = ((name, value) for name, value in series["metric"].items() if not value.startswith(FOREIGN))
+        labels = {name.removeprefix("exported_"): value for name, value in own}
         result.append((sorted(labels.items()), has_exact_values and series["value"][1]))
     return sorted(result)
 
@@ -74,49 +80,54 @@ def test_each_query_gives_the_same_result(cluster):
     names = label_names(first)
     jobs = (
         job_of_manual("regfast", first, secure)
-        + job_of_manual("regfast-labelled", first, secure, names)
-        + job_of_manual("regfast-control", first, secure, names).replace("honor_labels: true", "honor_labels: false")
+        + job_of_manual("regfast-honoring", first, secure, names)
+        + job_of_manual("regfast-renaming", first, secure, names).replace("honor_labels: true", "honor_labels: false")
     )
     prometheus = Prometheus(cluster, [], seconds=2, jobs_text=jobs)
-    until_equal(lambda: len(prometheus.query('regfast_group_down{group="web"}')), 2 * len(registries))
+    web = 'regfast_group_down{group="web"} or regfast_group_down{exported_group="web"}'
+    until_equal(lambda: len(prometheus.query(web)), 3 * len(registries))
     first.request("DELETE", "/v1/groups/web/members/a?reason=crashed")
 
     def alerts(job):
         found = (each for each in prometheus.alerts("pending", "firing") if each["labels"].get("job") == job)
         return {each["annotations"]["summary"] for each in found}
 
-    for job in "regfast", "regfast-labelled":
+    for job in "regfast", *LABELLED:
         until(
             lambda: {"No member of web owns keys, so its lookups fail.", "A member of web has crashed."} <= alerts(job)
         )
-    until_equal(lambda: len(prometheus.query('up{job="regfast-control"} == 1')), len(registries))
-    assert not any("web" in summary for summary in alerts("regfast-control"))
 
     def results(query):
         for registry in registries:  # for the rates of lookups and of errors
             for group in "cart", "web":
                 registry.request("GET", f"/v1/match/{group}/alice")
-        return [result_of(prometheus, job, query) for job in ("regfast", "regfast-labelled")]
+        return [result_of(prometheus, job, query) for job in ("regfast", *LABELLED)]
 
     queries = list(queries_of(prometheus))
     assert len(queries) > 60
     for query, text in queries:
-        until(lambda: (pair := results(query))[0] and pair[0] == pair[1], query)
-        for series in series_of(prometheus, "regfast-labelled", query):
-            for name in re.findall(r"(?:\$labels\.|\{\{)(\w+)", text):
-                assert not series["metric"].get(name, "").startswith(FOREIGN), text
-    selector = 'regfast_member_exits_total{job="regfast-labelled"}'  # of the dashboard's variable
-    assert set(prometheus.get("label/group/values", **{"match[]": selector})) > {"cart", "web"}
+        until(lambda: (each := results(query))[0] and each[0] == each[1] == each[2], query)
+        for job in LABELLED:
+            for series in series_of(prometheus, job, query):
+                for name in re.findall(r"(?:\$labels\.|\{\{)(\w+)", text):
+                    assert not series["metric"].get(name, "").startswith(FOREIGN), text
+    variable = DASHBOARD["templating"]["list"][2]
+    query = re.fullmatch(r"query_result\((.*)\)", variable["query"])[1].replace("$__range", "1h")
+    for job in "regfast", *LABELLED:
+        groups = {series["metric"]["group"] for series in series_of(prometheus, job, query)}
+        assert groups >= {"cart", "web"} and not any(group.startswith(FOREIGN) for group in groups)
 
 
-def test_each_alert_fires_as_without_the_labels(cluster):
-    """The rules' own tests provoke every alert. Here their series get the labels that honor_labels would add."""
+@pytest.mark.parametrize("prefix", ["", "exported_"], ids=["honoring", "renaming"])
+def test_each_alert_fires_as_without_the_labels(cluster, prefix):
+    """The rules' own tests provoke every alert. Here their series get the labels that Prometheus would give them."""
     need("promtool")
     names = label_names(cluster.registry())
 
     def add_labels(series):
         own = dict(re.findall(r'(\w+)="(.*?)"', series[2]))
-        labels = dict.fromkeys(names, FOREIGN + own["instance"]) | own
+        labels = dict.fromkeys(names, FOREIGN + own["instance"])
+        labels |= {prefix * (name in names) + name: value for name, value in own.items()}
         return series[1] + "{" + ",".join(f'{name}="{value}"' for name, value in labels.items()) + "}"
 
     text = (MONITORING / "alerts_test.yml").read_text(encoding="utf-8")

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 # Prometheus alert rules for regfast. Each cluster is one job, whose name starts with "regfast".
-# The job needs honor_labels: true. Otherwise a target label such as "group" replaces ours, and silences alerts.
+# Without honor_labels, Prometheus renames our label NAME to exported_NAME if the target has a label NAME too.
+# So each rule selects by both names, and label_replace restores the labels by which it groups.
 # After a change: promtool test rules alerts_test.yml
 
 groups:
@@ -18,7 +19,8 @@ groups:
       - alert: RegfastRegistryDown
         expr: |
           up{job=~"regfast.*"} == 0
-          or (max by (job) (regfast_registries{count="size"}) > max by (job) (regfast_registries{count="heard"})
+          or (max by (job) (regfast_registries{count="size"} or regfast_registries{exported_count="size"})
+              > max by (job) (regfast_registries{count="heard"} or regfast_registries{exported_count="heard"})
               unless on (job) up == 0)
         for: 1m
         labels: {severity: critical}
@@ -27,7 +29,10 @@ groups:
           runbook: docs/operations/runbook.md#regfastregistrydown
 
       - alert: RegfastNoMajority
-        expr: max without (scope, state) (regfast_cluster_state{scope="registry",state="current"}) == 0
+        expr: |
+          max without (scope, exported_scope, state, exported_state) (
+            (regfast_cluster_state{scope="registry"} or regfast_cluster_state{exported_scope="registry"})
+            and (regfast_cluster_state{state="current"} or regfast_cluster_state{exported_state="current"})) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -35,7 +40,7 @@ groups:
           runbook: docs/operations/runbook.md#regfastnomajority
 
       - alert: RegfastSourceAway
-        expr: regfast_source_age_seconds > 60
+        expr: label_replace(regfast_source_age_seconds, "source", "$1", "exported_source", "(.+)") > 60
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -50,7 +55,7 @@ groups:
           runbook: docs/operations/runbook.md#regfastetcdfull
 
       - alert: RegfastMembersSilent
-        expr: max by (job) (regfast_registries{count="holding"}) > 0
+        expr: max by (job) (regfast_registries{count="holding"} or regfast_registries{exported_count="holding"}) > 0
         labels: {severity: critical}
         annotations:
           summary: 'Nearly all members have stopped renewing their leases. They keep their keys for up to 15 minutes.'
@@ -60,8 +65,9 @@ groups:
       # The second line finds registries that have formed separate clusters.
       - alert: RegfastRegistriesDisagree
         expr: |
-          max by (job) (regfast_registries{count="differing"}) > 0
-          or count by (job) (regfast_registries{count="size"}) > max by (job) (regfast_registries{count="size"})
+          max by (job) (regfast_registries{count="differing"} or regfast_registries{exported_count="differing"}) > 0
+          or count by (job) (regfast_registries{count="size"} or regfast_registries{exported_count="size"})
+             > max by (job) (regfast_registries{count="size"} or regfast_registries{exported_count="size"})
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -69,7 +75,10 @@ groups:
           runbook: docs/operations/runbook.md#regfastregistriesdisagree
 
       - alert: RegfastPeerStreamMissing
-        expr: regfast_registries{count="connected"} < ignoring (count) regfast_registries{count="heard"}
+        expr: |
+          (regfast_registries{count="connected"} or regfast_registries{exported_count="connected"})
+          < ignoring (count, exported_count)
+          (regfast_registries{count="heard"} or regfast_registries{exported_count="heard"})
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -87,7 +96,9 @@ groups:
       - alert: RegfastInvalidGossip
         expr: |
           rate(regfast_gossip_packets_dropped_total{reason="invalid"}[5m]) > 0
+          or rate(regfast_gossip_packets_dropped_total{exported_reason="invalid"}[5m]) > 0
           or rate(regfast_gossip_stream_errors_total{reason="invalid"}[5m]) > 0
+          or rate(regfast_gossip_stream_errors_total{exported_reason="invalid"}[5m]) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -96,9 +107,10 @@ groups:
 
       - alert: RegfastClusterTooSmall
         expr: |
-          max by (job) (regfast_registries{count="size"}) == 2
-          or (max by (job) (regfast_registries{count="size"}) == 1
-              and max by (job) (max_over_time(regfast_registries{count="size"}[1d])) > 1)
+          max by (job) (regfast_registries{count="size"} or regfast_registries{exported_count="size"}) == 2
+          or (max by (job) (regfast_registries{count="size"} or regfast_registries{exported_count="size"}) == 1
+              and max by (job) (max_over_time(regfast_registries{count="size"}[1d])
+                                or max_over_time(regfast_registries{exported_count="size"}[1d])) > 1)
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -114,7 +126,9 @@ groups:
           runbook: docs/operations/runbook.md#regfasttokensdiffer
 
       - alert: RegfastVersionsDiffer
-        expr: count by (job) (count by (job, version) (regfast_info)) > 1
+        expr: |
+          count by (job) (count by (job, version) (
+            label_replace(regfast_info, "version", "$1", "exported_version", "(.+)"))) > 1
         for: 4h
         labels: {severity: info}
         annotations:
@@ -139,9 +153,17 @@ groups:
 
       - alert: RegfastRequestsFailing
         expr: |
-          sum by (job, code) (rate(regfast_requests_total{protocol!="dns",method=~"match.*|owners|route|register|auth",
-            code=~"not_found|unavailable|unauthenticated|permission_denied|resource_exhausted"}[5m]))
-          / on (job) group_left sum by (job) (rate(regfast_requests_total{protocol!="dns"}[5m])) > 0.05
+          sum by (job, code) (label_replace(
+            (rate(regfast_requests_total{
+               code=~"not_found|unavailable|unauthenticated|permission_denied|resource_exhausted"}[5m])
+             or rate(regfast_requests_total{
+               exported_code=~"not_found|unavailable|unauthenticated|permission_denied|resource_exhausted"}[5m]))
+            and (regfast_requests_total{method=~"match.*|owners|route|register|auth"}
+                 or regfast_requests_total{exported_method=~"match.*|owners|route|register|auth"})
+            and regfast_requests_total{protocol!="dns",exported_protocol!="dns"},
+            "code", "$1", "exported_code", "(.+)"))
+          / on (job) group_left
+            sum by (job) (rate(regfast_requests_total{protocol!="dns",exported_protocol!="dns"}[5m])) > 0.05
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -159,14 +181,18 @@ groups:
           runbook: docs/operations/runbook.md#regfastconnectionsnearlimit
 
       - alert: RegfastMemoryShortage
-        expr: increase(regfast_worker_events_total{event="memory_shortage"}[5m]) > 0
+        expr: |
+          increase(regfast_worker_events_total{event="memory_shortage"}[5m]) > 0
+          or increase(regfast_worker_events_total{exported_event="memory_shortage"}[5m]) > 0
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} is short of buffer memory, and sheds clients.'
           runbook: docs/operations/runbook.md#regfastmemoryshortage
 
       - alert: RegfastCertificateExpires
-        expr: min by (job, instance) (regfast_tls_certificate_timestamp_seconds{event="overdue"}) < time()
+        expr: |
+          min by (job, instance) (regfast_tls_certificate_timestamp_seconds{event="overdue"}
+            or regfast_tls_certificate_timestamp_seconds{exported_event="overdue"}) < time()
         labels: {severity: warning}
         annotations:
           summary: 'The certificate of {{ $labels.instance }} is near the end of its lifetime.'
@@ -213,8 +239,12 @@ groups:
 
       - alert: RegfastRingsEvicted
         expr: |
-          rate(regfast_reply_cache_total{reply="ring"}[5m]) > 1 and on (job, instance)
-          (regfast_ring_memory_bytes{kind="used"} / ignoring (kind) regfast_ring_memory_bytes{kind="max"} > 0.5)
+          (rate(regfast_reply_cache_total{reply="ring"}[5m])
+           or rate(regfast_reply_cache_total{exported_reply="ring"}[5m])) > 1
+          and on (job, instance) (
+            (regfast_ring_memory_bytes{kind="used"} or regfast_ring_memory_bytes{exported_kind="used"})
+            / ignoring (kind, exported_kind)
+            (regfast_ring_memory_bytes{kind="max"} or regfast_ring_memory_bytes{exported_kind="max"}) > 0.5)
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -225,7 +255,9 @@ groups:
   - name: regfast-groups
     rules:
       - alert: RegfastGroupDown
-        expr: quantile by (job, group) (0.5, regfast_group_down) > 0
+        expr: |
+          quantile by (job, group) (0.5,
+            label_replace(regfast_group_down, "group", "$1", "exported_group", "(.+)")) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -233,7 +265,9 @@ groups:
           runbook: docs/operations/runbook.md#regfastgroupdown
 
       - alert: RegfastGroupPanic
-        expr: quantile by (job, group) (0.5, regfast_group_panic) > 0
+        expr: |
+          quantile by (job, group) (0.5,
+            label_replace(regfast_group_panic, "group", "$1", "exported_group", "(.+)")) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -241,7 +275,11 @@ groups:
           runbook: docs/operations/runbook.md#regfastgrouppanic
 
       - alert: RegfastMoveStuck
-        expr: quantile by (job, group) (0.5, regfast_group_handover_problems{kind="stuck_move"}) > 0
+        expr: |
+          quantile by (job, group) (0.5, label_replace(
+            regfast_group_handover_problems{kind="stuck_move"}
+            or regfast_group_handover_problems{exported_kind="stuck_move"},
+            "group", "$1", "exported_group", "(.+)")) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -250,14 +288,22 @@ groups:
 
       # A member often stops soon after its loss, so one sample of one registry is enough.
       - alert: RegfastKeysLost
-        expr: max by (job, group) (max_over_time(regfast_group_handover_problems{kind="keys_lost"}[10m])) > 0
+        expr: |
+          max by (job, group) (label_replace(
+            max_over_time(regfast_group_handover_problems{kind="keys_lost"}[10m])
+            or max_over_time(regfast_group_handover_problems{exported_kind="keys_lost"}[10m]),
+            "group", "$1", "exported_group", "(.+)")) > 0
         labels: {severity: critical}
         annotations:
           summary: 'A member of {{ $labels.group }} has dropped keys that nobody received.'
           runbook: docs/operations/runbook.md#regfastkeyslost
 
       - alert: RegfastMemberCannotJoin
-        expr: quantile by (job, group) (0.5, regfast_group_handover_problems{kind="cannot_receive"}) > 0
+        expr: |
+          quantile by (job, group) (0.5, label_replace(
+            regfast_group_handover_problems{kind="cannot_receive"}
+            or regfast_group_handover_problems{exported_kind="cannot_receive"},
+            "group", "$1", "exported_group", "(.+)")) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -266,15 +312,22 @@ groups:
 
       - alert: RegfastMemberCrashed
         expr: |
-          quantile by (job, group, reason) (0.5,
-            increase(regfast_member_exits_total{reason=~"crashed|expired"}[10m])) > 0
+          quantile by (job, group, reason) (0.5, label_replace(label_replace(
+            increase(regfast_member_exits_total{reason=~"crashed|expired"}[10m])
+            or increase(regfast_member_exits_total{exported_reason=~"crashed|expired"}[10m]),
+            "reason", "$1", "exported_reason", "(.+)"),
+            "group", "$1", "exported_group", "(.+)")) > 0
         labels: {severity: warning}
         annotations:
           summary: 'A member of {{ $labels.group }} has {{ $labels.reason }}.'
           runbook: docs/operations/runbook.md#regfastmembercrashed
 
       - alert: RegfastMembersFailed
-        expr: quantile by (job, group) (0.5, regfast_group_members{state="failed"}) > 0
+        expr: |
+          quantile by (job, group) (0.5, label_replace(
+            regfast_group_members{state="failed"}
+            or regfast_group_members{exported_state="failed"},
+            "group", "$1", "exported_group", "(.+)")) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -282,7 +335,9 @@ groups:
           runbook: docs/operations/runbook.md#regfastmembersfailed
 
       - alert: RegfastMembersUnhealthy
-        expr: quantile by (job, group) (0.5, regfast_group_unhealthy_members) > 0
+        expr: |
+          quantile by (job, group) (0.5,
+            label_replace(regfast_group_unhealthy_members, "group", "$1", "exported_group", "(.+)")) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -291,22 +346,27 @@ groups:
 
       - alert: RegfastMembersFlapping
         expr: |
-          quantile by (job, group) (0.5, sum without (reason) (
-            increase(regfast_member_exits_total{reason=~"crashed|expired|check_failed"}[15m]))) > 10
+          quantile by (job, group) (0.5, sum without (reason, exported_reason) (label_replace(
+            increase(regfast_member_exits_total{reason=~"crashed|expired|check_failed"}[15m])
+            or increase(regfast_member_exits_total{exported_reason=~"crashed|expired|check_failed"}[15m]),
+            "group", "$1", "exported_group", "(.+)"))) > 10
         labels: {severity: warning}
         annotations:
           summary: 'Members of {{ $labels.group }} have failed more than 10 times in 15 minutes.'
           runbook: docs/operations/runbook.md#regfastmembersflapping
 
       - alert: RegfastMembersRefused
-        expr: max by (job) (increase(regfast_members_limited_total{action!="capped"}[15m])) > 0
+        expr: |
+          max by (job) (increase(regfast_members_limited_total{action!="capped",exported_action!="capped"}[15m])) > 0
         labels: {severity: warning}
         annotations:
           summary: 'A member is left out of the catalog.'
           runbook: docs/operations/runbook.md#regfastmembersrefused
 
       - alert: RegfastDrainForgotten
-        expr: time() - quantile by (job, group) (0.5, regfast_group_drain_timestamp_seconds) > 86400
+        expr: |
+          time() - quantile by (job, group) (0.5,
+            label_replace(regfast_group_drain_timestamp_seconds, "group", "$1", "exported_group", "(.+)")) > 86400
         labels: {severity: warning}
         annotations:
           summary: 'A member of {{ $labels.group }} has been drained for over a day.'
@@ -314,8 +374,11 @@ groups:
 
       - alert: RegfastSharesUneven
         expr: |
-          max by (job, group) (regfast_group_largest_share_ratio
-            * on (job, instance, group) (regfast_group_members{state="alive"} - ignoring (state) regfast_group_unhealthy_members)) > 2
+          max by (job, group) (label_replace(
+            regfast_group_largest_share_ratio * on (job, instance, group, exported_group) (
+              (regfast_group_members{state="alive"} or regfast_group_members{exported_state="alive"})
+              - ignoring (state, exported_state) regfast_group_unhealthy_members),
+            "group", "$1", "exported_group", "(.+)")) > 2
         for: 1h
         labels: {severity: info}
         annotations:
