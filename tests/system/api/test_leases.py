@@ -173,20 +173,20 @@ def test_the_host_of_addr_is_an_ip_address_or_a_name(registry):
 
 
 @pytest.mark.embedded_only("a group in etcd has no gossiping members")
-def test_leased_and_drained_members_do_not_outvote_the_others(registry):
+def test_one_gossiping_member_and_drained_members_do_not_outvote_the_others(registry):
     def placement(group):
         return registry.get(f"/v1/groups/{group}")["placement"]
 
-    service = registry.service("vote", "gossips", "10.0.0.1:80")
+    registry.service("vote", "gossips", "10.0.0.1:80")
     put(registry, "weighted", group="drained")
     for number in range(3):
-        assert put(registry, f"zero-{number}", group="vote", placement="crc32", weight=0)[0] == 200
         assert put(registry, f"one-{number}", group="vote", placement="crc32", weight=1)[0] == 200
         assert put(registry, f"zero-{number}", group="drained", placement="crc32", weight=0)[0] == 200
-    until(lambda: (len(registry.members("vote")), len(registry.members("drained"))) == (7, 4), "all are listed")
-    assert placement("vote") == placement("drained") == "v2"
-    service.stop()
-    until(lambda: placement("vote") == "crc32", "the leased members decide")
+    until(lambda: (len(registry.members("vote")), len(registry.members("drained"))) == (4, 4), "all are listed")
+    assert (placement("vote"), placement("drained")) == ("crc32", "v2")
+    for number in range(3):
+        assert put(registry, f"one-{number}", group="vote", placement="crc32", weight=0)[0] == 200
+    assert placement("vote") == "v2"
 
 
 def test_a_web_page_cannot_write(registry):
@@ -633,7 +633,20 @@ def test_a_grpc_watch_has_heartbeats(cluster, clients, registry):
 
 
 def test_register_names_the_missing_option(build, reader):
-    command = [build.regfast, "register", "-check", "none", "-registries", reader.addr, "-group", "web", "-id", "a", "-addr", NOBODY]
+    command = [
+        build.regfast,
+        "register",
+        "-check",
+        "none",
+        "-registries",
+        reader.addr,
+        "-group",
+        "web",
+        "-id",
+        "a",
+        "-addr",
+        NOBODY,
+    ]
     refuses(5, "start the registry with -allow-leases", *command, "-lease")
     refuses(2, "need -lease", *command, "-ttl", "5s")
     refuses(2, "whole seconds", *command, "-lease", "-ttl", "1500ms")
