@@ -197,11 +197,11 @@ size_t rf_dns_find_group(const struct rf_catalog *catalog, const struct rf_token
 {
     const struct rf_group *found =
         rf_authorize_dns(tokens, label) ? rf_catalog_group(catalog, label, strlen(label)) : NULL;
-    if (found != NULL && found->in_ring_count > 0) {
+    if (found != NULL) {
         *ret_group = found;
         return 1;
     }
-    size_t count = 0; /* of groups with owners */
+    size_t count = 0;
     for (size_t i = 0; i < catalog->groups_count && count < 2;) {
         const struct rf_group *group = rf_catalog_group_at(catalog, i);
         size_t same = 0;
@@ -210,19 +210,18 @@ size_t rf_dns_find_group(const struct rf_catalog *catalog, const struct rf_token
         }
         if (label[same] == '\0' && (same == group->name_size || same == RF_DNS_LABEL_SIZE_MAX)) {
             if (rf_authorize_dns(tokens, group->name)) {
-                found = found == NULL || group->in_ring_count > 0 ? group : found;
-                count += group->in_ring_count > 0;
+                found = group;
+                count++;
             }
             i++;
         } else {
             i = skip(catalog, i, label, same);
         }
     }
-    if (count > 1 || found == NULL) {
-        return count;
+    if (count == 1) {
+        *ret_group = found;
     }
-    *ret_group = found;
-    return 1;
+    return count;
 }
 
 bool rf_dns_host_parse(const char *addr, struct rf_dns_host *ret_host)

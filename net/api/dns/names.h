@@ -35,7 +35,8 @@ struct rf_dns_name rf_dns_name_of(const struct rf_dns_query *query);
 /*
  * Finds the group whose name is `label`, or otherwise those whose names become `label`: the first
  * 63 bytes in lower case, with '-' for each byte that a label cannot have. Returns 0, 1, or 2 for
- * several, and sets *ret_group if that is one. A group without owners is found only if no other is.
+ * several, and sets *ret_group if that is one. A group without owners counts too, so that its
+ * name does not lead to the members of another.
  * Groups that `tokens`, which may be NULL, do not grant to DNS are ignored.
  * Cost: without an exact match, a binary search for each spelling of a prefix of `label`
  *       with which a group's name begins.

@@ -249,6 +249,16 @@ static void a_group_whose_name_is_no_label_gets_one(void **state)
     EXPECT("shop-api-v2.regfast", a, "OK; 10.0.0.4");
 }
 
+static void an_empty_group_does_not_answer_with_the_members_of_another(void **state)
+{
+    (void)state;
+    add("shop.staging", "10.0.0.1:80");
+    put("Shop.staging", "10.0.0.2:80", 10, RF_MEMBER_LEFT);
+    EXPECT("alice.shop-staging.regfast", a, "NXDOMAIN; regfast SOA");
+    put("shop-staging", "10.0.0.3:80", 10, RF_MEMBER_LEFT);
+    EXPECT("alice.shop-staging.regfast", a, "NXDOMAIN; regfast SOA");
+}
+
 static void other_names_are_empty_unknown_or_refused(void **state)
 {
     (void)state;
@@ -474,6 +484,7 @@ int main(void)
         TEST(a_host_name_is_an_alias),
         TEST(an_addr_without_a_host_has_no_record),
         TEST(a_group_whose_name_is_no_label_gets_one),
+        TEST(an_empty_group_does_not_answer_with_the_members_of_another),
         TEST(other_names_are_empty_unknown_or_refused),
         TEST(a_registry_that_cannot_know_denies_no_group),
         TEST(a_large_group_fills_the_size_that_the_client_allows),
