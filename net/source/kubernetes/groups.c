@@ -133,7 +133,7 @@ static void retire(struct rf_kubernetes_groups *groups, struct rf_endpoint_slice
 /* Whether check_members reports on this object. */
 static bool is_checked_later(const struct rf_endpoint_slice *slice)
 {
-    return (slice->kind == RF_KUBERNETES_SERVICES || slice->is_other_family) &&
+    return (slice->kind == RF_KUBERNETES_SERVICES || slice->is_other_family || slice->count > 0) &&
            slice->problem == NULL && !slice->is_held && !slice->is_outdated;
 }
 
@@ -192,26 +192,75 @@ void rf_kubernetes_groups_sweep(struct rf_kubernetes_groups *groups, enum rf_kub
     }
 }
 
-/* Says why the Service of `subject` has no members. Returns NULL if it has some, or if `subject` is
- * a slice for which its Service is reported. */
+/*
+ * Says why the endpoints of a slice are no members, or returns NULL. `services` has the versions of
+ * the group's Services. A slice lists only the ports that its pods have. The controller neither
+ * updates nor deletes it once its Service is an ExternalName, even if that loses its label.
+ */
+static const char *judge(const struct rf_endpoint_slice *slice, const struct rf_list *services)
+{
+    const char *why_void =
+        slice->needs_service ? "its Service is gone, or lacks the label: delete the slice" : NULL;
+    RF_LIST_EACH(service, services, struct rf_endpoint_slice, in_services) {
+        if (strcmp(service->service, slice->service) != 0) {
+            continue;
+        }
+        /* A slice that is written by hand may have another name for the Service's only port. */
+        const bool takes_any = !service->has_several_ports && !slice->needs_service;
+        if (service->is_external_name) {
+            why_void = "its Service has the type ExternalName: delete the slice";
+        } else if (slice->assumed_port == 0 || slice->assumed_port == service->ports || takes_any) {
+            return NULL; /* a held version counts too, because slices follow their Service later */
+        } else {
+            why_void = RF_KUBERNETES_NO_PORT;
+        }
+    }
+    return why_void;
+}
+
+static void judge_slices(struct rf_kubernetes_group *group)
+{
+    struct rf_list services = {};
+    EACH_SLICE(slice, group)
+    {
+        if (slice->kind == RF_KUBERNETES_SERVICES) {
+            rf_list_append(&services, &slice->in_services);
+        }
+    }
+    EACH_SLICE(slice, group)
+    {
+        const char *why_void = slice->count > 0 ? judge(slice, &services) : NULL;
+        if (why_void != slice->why_void) {
+            slice->why_void = why_void;
+            touch_pods(slice);
+        }
+    }
+}
+
+/* Says why a slice with endpoints, or else the Service of `subject`, has no members. Returns NULL
+ * if it has some, or if `subject` is an empty slice for which its Service is reported. */
 static const char *explain(const struct rf_endpoint_slice *subject)
 {
+    if (subject->count > 0 || subject->is_external_name) {
+        return subject->count > 0 ? subject->why_void : subject->why_empty;
+    }
     const struct rf_endpoint_slice *best = subject;
     EACH_SLICE(slice, subject->owner)
     {
         if (slice == subject || strcmp(slice->service, subject->service) != 0) {
             continue;
         }
-        if (slice->count > 0 || slice->kind == RF_KUBERNETES_SERVICES) {
+        if ((slice->count > 0 && slice->why_void == NULL) ||
+            slice->kind == RF_KUBERNETES_SERVICES) {
             return NULL;
         }
         best = best == subject || best->is_other_family ? slice : best;
     }
-    return best->why_empty;
+    return best->why_void != NULL ? best->why_void : best->why_empty;
 }
 
-/* Reports the Services without members. That waits for the end of a hold, because a Service and its
- * slices appear one after the other. */
+/* Reports the Services and slices without members. That waits for the end of a hold, because a
+ * Service and its slices appear one after the other. */
 static void check_members(struct rf_kubernetes_groups *groups, struct rf_kubernetes_group *group,
                           uint64_t now_ns)
 {
@@ -368,7 +417,10 @@ static const struct rf_endpoint *find_winner(const struct rf_kubernetes_pod *pod
 {
     const struct rf_endpoint *winner = NULL;
     RF_LIST_EACH(endpoint, &pod->endpoints, struct rf_endpoint, link) {
-        winner = winner == NULL || compare(endpoint, winner) < 0 ? endpoint : winner;
+        if (endpoint->slice->why_void == NULL &&
+            (winner == NULL || compare(endpoint, winner) < 0)) {
+            winner = endpoint;
+        }
     }
     return winner;
 }
@@ -462,6 +514,7 @@ int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups, uint64_t now
     while (groups->changed.first != NULL) {
         struct rf_kubernetes_group *group =
             RF_CONTAINER(groups->changed.first, struct rf_kubernetes_group, in_changed);
+        judge_slices(group);
         check_members(groups, group, now_ns);
         if (group->name[0] != '\0' && !put_group(groups->context, group)) {
             return rf_error_set(err, -ENOMEM, "out of memory");

@@ -6,7 +6,7 @@
  * some are in no slice. So if a slice is deleted or changes its ports, the members that vanish are
  * held until RF_KUBERNETES_HOLD_MS after the group's last such change. All else applies at once.
  *
- * Apart from that hold, a group depends only on the current slices, so all registries agree.
+ * Apart from that hold, a group depends only on the current objects, so all registries agree.
  * The exception is a group in which no pod serves: see was_ready and exit_of in groups.c.
  */
 #ifndef RF_NET_SOURCE_KUBERNETES_GROUPS_H
@@ -56,9 +56,9 @@ uint64_t rf_kubernetes_groups_expire(struct rf_kubernetes_groups *groups, uint64
 
 /*
  * Passes the members that the calls above have touched to context->put.
- * Errors: -ENOMEM; the next call repeats the rest. Cost: O(slices of the changed groups), plus O(1)
- * for each endpoint of a changed slice. If a group gains its first or loses its last ready pod, all
- * its members change.
+ * Errors: -ENOMEM; the next call repeats the rest. Cost: O(slices * Services) of each changed
+ * group, plus O(1) for each endpoint of a changed slice. If a group gains its first or loses its
+ * last ready pod, all its members change.
  */
 RF_NODISCARD int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups, uint64_t now_ns,
                                             struct rf_error *err);

@@ -17,6 +17,8 @@ enum {
 };
 
 #define DEFAULT_PORT_NAME "http"
+#define MANAGER_LABEL "endpointslice.kubernetes.io/managed-by"
+#define CONTROLLER "endpointslice-controller.k8s.io"
 
 int rf_kubernetes_charge(struct rf_kubernetes_context *context, size_t size, struct rf_error *err)
 {
@@ -115,6 +117,14 @@ static uint16_t find_port(const json_t *ports, const char *name)
     return 0;
 }
 
+/* Identifies the name of the only port. Returns 0 if there are several ports, or none. */
+static uint64_t hash_only_port(const json_t *ports)
+{
+    const struct rf_slice name =
+        rf_slice_text(rf_kubernetes_text(json_array_get(ports, 0), "name"));
+    return json_array_size(ports) == 1 ? XXH3_64bits(name.data, name.size) | 1 : 0;
+}
+
 static bool is_unknown_label(const char *name)
 {
     static const char *const known[] = {RF_KUBERNETES_GROUP_LABEL, "regfast/port", "regfast/weight",
@@ -172,17 +182,21 @@ static void read_labels(struct draft *draft, const json_t *labels)
     }
 }
 
-/* Says why a Service has no members, for the case that it has no slice either. */
-static const char *explain_service(const json_t *spec)
+static void read_service(struct rf_endpoint_slice *head, const json_t *spec)
 {
-    if (rf_text_is_equal(rf_kubernetes_text(spec, "type"), "ExternalName")) {
-        return "a Service of the type ExternalName has no endpoints: give it another type, and an "
-               "EndpointSlice";
+    const json_t *ports = json_object_get(spec, "ports");
+    head->ports = hash_only_port(ports);
+    head->has_several_ports = json_array_size(ports) > 1;
+    head->is_external_name = rf_text_is_equal(rf_kubernetes_text(spec, "type"), "ExternalName");
+    if (head->is_external_name) {
+        head->why_empty = "a Service of the type ExternalName has no endpoints: give it another "
+                          "type, and an EndpointSlice";
+    } else if (json_object_size(json_object_get(spec, "selector")) > 0) {
+        head->why_empty = "it has no EndpointSlice: check kube-controller-manager";
+    } else {
+        head->why_empty = "it has no selector and no EndpointSlice: create a slice with the "
+                          "label " RF_KUBERNETES_SERVICE_LABEL;
     }
-    return json_object_size(json_object_get(spec, "selector")) > 0
-               ? "it has no EndpointSlice: check kube-controller-manager"
-               : "it has no selector and no EndpointSlice: create a slice with the "
-                 "label " RF_KUBERNETES_SERVICE_LABEL;
 }
 
 /* Leaves head->group empty if the object is malformed. */
@@ -208,10 +222,11 @@ static void read_head(struct draft *draft, const json_t *object, const json_t *l
     (void)snprintf(draft->group, sizeof(draft->group), "%s.%s", group, namespace);
     head->group = draft->group;
     if (is_service) {
-        head->why_empty = explain_service(json_object_get(object, "spec"));
+        read_service(head, json_object_get(object, "spec"));
         return;
     }
     head->ports = hash_ports(ports);
+    head->needs_service = rf_text_is_equal(rf_kubernetes_text(labels, MANAGER_LABEL), CONTROLLER);
     draft->has_names = strcmp(family, "FQDN") == 0;
     head->is_other_family =
         !draft->has_names && strcmp(family, draft->context->is_ipv6 ? "IPv6" : "IPv4") != 0;
@@ -226,11 +241,14 @@ static void read_head(struct draft *draft, const json_t *object, const json_t *l
         head->why_empty = "it has no endpoints: check that its selector matches running pods";
         return;
     }
-    draft->port = find_port(ports, rf_kubernetes_text(labels, "regfast/port"));
+    const char *port_name = rf_kubernetes_text(labels, "regfast/port");
+    draft->port = find_port(ports, port_name);
     if (draft->port == 0) {
-        skip(draft, "its pods lack the port: set the Service's label regfast/port to the name of "
-                    "a port that they have");
+        skip(draft, RF_KUBERNETES_NO_PORT);
         return;
+    }
+    if (port_name == NULL && find_port(ports, DEFAULT_PORT_NAME) == 0) {
+        head->assumed_port = hash_only_port(ports);
     }
     draft->endpoints = endpoints;
 }

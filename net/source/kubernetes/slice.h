@@ -15,6 +15,9 @@
 #define RF_KUBERNETES_GROUP_LABEL "regfast/group"
 #define RF_KUBERNETES_SERVICE_LABEL "kubernetes.io/service-name"
 #define RF_KUBERNETES_SERVICE_KEY "Service %s/%s"
+#define RF_KUBERNETES_NO_PORT                                                                  \
+    "its pods lack the port: set the Service's label regfast/port to the name of a port that " \
+    "they have"
 
 /* The sets of objects that are listed and watched. */
 enum rf_kubernetes_kind {
@@ -72,18 +75,26 @@ struct rf_endpoint_slice {
     bool has_weight;
     uint32_t weight;
     uint64_t version;
-    uint64_t ports; /* a hash of its set of ports */
+    /* A hash of a slice's set of ports. For a Service, a hash of the name of its only port, or 0.
+     */
+    uint64_t ports;
+    /* As `ports` of a Service, if a slice's port is used just because it has no other; or 0. */
+    uint64_t assumed_port;
     bool is_other_family;
-    size_t size; /* bytes */
+    bool needs_service; /* the controller of Kubernetes has copied its labels from its Service */
+    bool has_several_ports, is_external_name; /* only for a Service */
+    size_t size;                              /* bytes */
 
     /* For groups.c. */
     struct rf_hash_table_link by_key;
     struct rf_list_link link;
+    struct rf_list_link in_services; /* only while its group's slices are judged */
     struct rf_kubernetes_group *owner;
     uint64_t generation;
     bool is_indexed; /* its endpoints have been added to their pods */
     bool is_held;
-    bool is_outdated; /* its newer version is malformed */
+    bool is_outdated;     /* its newer version is malformed */
+    const char *why_void; /* static: why its Service makes its endpoints no members; or NULL */
 
     size_t count;
     struct rf_endpoint endpoints[];

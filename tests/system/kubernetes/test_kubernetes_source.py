@@ -88,6 +88,8 @@ def test_a_recording_gives_its_rings(cluster, name):
     for number, line in enumerate((VECTORS / f"{name}.tsv").read_text().splitlines()):
         event = json.loads(line.split("\t")[1])
         if event["type"] != "BOOKMARK":
+            # This server has no Services, which the slices of the controller would need.
+            del event["object"]["metadata"]["labels"]["endpointslice.kubernetes.io/managed-by"]
             server.put(event["object"], event["type"])
             server.put(endpoint_slice("marker", f"after-{number}"))
             registry.await_alive(f"after-{number}", group="marker.default")

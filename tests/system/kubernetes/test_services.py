@@ -57,13 +57,14 @@ def add_slice(plane, name, service, address, ports=PORT, family="IPv4"):
     )
 
 
-def set_pod(plane, name, app, ip, is_ready):
+def set_pod(plane, name, app, ip, is_ready, **ports):
+    listed = [{"name": port, "containerPort": number} for port, number in ports.items()]
     plane.call(
         "POST",
         PODS,
         {
             "metadata": {"name": name, "labels": {"app": app}},
-            "spec": {"nodeName": "node-1", "containers": [{"name": "main", "image": "any"}]},
+            "spec": {"nodeName": "node-1", "containers": [{"name": "main", "image": "any", "ports": listed}]},
         },
         allowed=(409,),
     )
@@ -158,6 +159,33 @@ def test_a_service_without_members_is_reported_until_it_is_corrected(cluster, pl
     plane.call("PATCH", f"{SERVICES}/typo", {"spec": {"selector": selector}})
     plane.kubectl("delete service bare alias portless target nameless six")
     until(lambda: not skipped(registry))
+
+
+def test_a_pod_with_only_another_port_is_left_out(cluster, plane):
+    registry = start(cluster, plane)
+    ports = [{"name": name, "port": port, "targetPort": name} for name, port in (("http", 80), ("metrics", 9090))]
+    add_service(plane, "shop", selector={"app": "shop"}, ports=ports)
+    set_pod(plane, "shop-web", "shop", "10.244.3.1", True, http=8080, metrics=9090)
+    set_pod(plane, "shop-worker", "shop", "10.244.3.2", True, metrics=9090)
+    registry.wait_for("object_skipped .*default/shop-[a-z0-9]+: its pods lack the port")
+    registry.await_alive("shop-web", group="shop.default")
+    until(lambda: "its pods lack the port" in skipped(registry))
+    plane.kubectl("delete service shop")
+
+
+def test_the_pods_of_a_service_that_becomes_an_external_name_lose_their_keys(cluster, plane):
+    registry = start(cluster, plane)
+    add_service(plane, "moved", selector={"app": "moved"})
+    set_pod(plane, "moved-0", "moved", "10.244.4.1", True)
+    registry.await_alive("moved-0", group="moved.default")
+    alias = {"type": "ExternalName", "externalName": "db.example", "selector": None}
+    plane.call("PATCH", f"{SERVICES}/moved", {"spec": alias})
+    registry.wait_for("object_skipped .*Service default/moved: a Service of the type ExternalName")
+    registry.await_alive(group="moved.default")
+    plane.kubectl("label service moved regfast/group-")
+    registry.wait_for("object_skipped .*default/moved-[a-z0-9]+: its Service is gone, or lacks the label")
+    assert not registry.alive("moved.default")
+    plane.kubectl("delete service,endpointslice -l kubernetes.io/service-name=moved")
 
 
 def test_a_missing_permission_for_services_is_named(cluster, plane):

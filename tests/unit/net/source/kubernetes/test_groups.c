@@ -107,6 +107,72 @@ static void test_the_port(void **state)
     assert_has(rig.skipped, "regfast/port");
 }
 
+#define SERVICE(labels, spec)                                                            \
+    "{'metadata':{'namespace':'ns','name':'web','resourceVersion':'2','labels':{" labels \
+    "}},'spec':{" spec "}}"
+#define OF_SERVICE                             \
+    WEB ",'kubernetes.io/service-name':'web'," \
+        "'endpointslice.kubernetes.io/managed-by':'endpointslice-controller.k8s.io'"
+#define CHANGE(type, service, expected)                   \
+    receive(RF_REFLECTOR_SERVICES, EVENT(type, service)); \
+    assert_string_equal(rig.web, expected)
+#define METRICS PORT("metrics", 9100)
+
+/* A Service that comes or goes makes the reflector list the custom slices again. */
+static void end_hold(void)
+{
+    pass_ms(0);
+    if (rf_reflector_is_cancelled(rig.reflector, RF_REFLECTOR_CUSTOM)) {
+        end(RF_REFLECTOR_CUSTOM, 200, NULL);
+        answer(RF_REFLECTOR_CUSTOM, PAGE(1, "", ""));
+        (void)begin(RF_REFLECTOR_CUSTOM);
+    }
+    pass_ms(RF_KUBERNETES_HOLD_MS);
+}
+
+static void test_a_slice_with_one_of_several_ports_is_left_out(void **state)
+{
+    (void)state;
+    CHANGE("ADDED", SERVICE(WEB, "'ports':[" BOTH "]"), "");
+    PUT(SLICE_OF("s", 2, OF_SERVICE, "IPv4", BOTH, POD("a")), "a");
+    PUT(SLICE_OF("t", 3, OF_SERVICE, "IPv4", HTTP, POD("b")), "a b");
+    PUT(SLICE_OF("u", 4, OF_SERVICE, "IPv4", METRICS, POD("c")), "a b");
+    end_hold();
+    assert_int_equal(rig.skips_count, 1);
+    assert_has(rig.skipped, "ns/u: its pods lack the port");
+    CHANGE("MODIFIED", SERVICE(WEB, "'ports':[" HTTP "]"), "a b");
+    CHANGE("MODIFIED", SERVICE(WEB, "'ports':[" METRICS "]"), "a b c");
+}
+
+static void test_a_second_port_of_the_service_moves_no_key(void **state)
+{
+    (void)state;
+    CHANGE("ADDED", SERVICE(WEB, "'ports':[" PORT("", 80) "]"), "");
+    PUT(SLICE_OF("s", 2, OF_SERVICE, "IPv4", PORT("", 80), POD("a")), "a");
+    CHANGE("MODIFIED", SERVICE(WEB, "'ports':[" BOTH "]"), "a");
+    PUT(SLICE_OF("t", 3, OF_SERVICE, "IPv4", METRICS, POD("b")), "a");
+    PUT(SLICE_OF("s", 4, OF_SERVICE, "IPv4", BOTH, POD("a")), "a");
+    end_hold();
+    assert_string_equal(rig.web, "a");
+}
+
+static void test_the_slices_that_an_external_name_leaves_behind_are_left_out(void **state)
+{
+    (void)state;
+    PUT(SLICE_OF("s", 2, OF_SERVICE, "IPv4", HTTP, POD("a")), "");
+    CHANGE("ADDED", SERVICE(WEB, "'ports':[" HTTP "]"), "a");
+    end_hold();
+    assert_int_equal(rig.skips_count, 0);
+    CHANGE("MODIFIED", SERVICE(WEB, "'type':'ExternalName','ports':[" HTTP "]"), "");
+    end_hold();
+    assert_has(rig.skipped, "Service ns/web: a Service of the type ExternalName");
+    CHANGE("DELETED", SERVICE(WEB, "'type':'ExternalName'"), ""); /* it has lost its label */
+    end_hold();
+    assert_string_equal(rig.web, "");
+    assert_has(rig.skipped, "ns/s: its Service is gone, or lacks the label");
+    CHANGE("ADDED", SERVICE(WEB, "'ports':[" HTTP "]"), "a");
+}
+
 static void test_one_family(void **state)
 {
     (void)state;
@@ -223,6 +289,9 @@ int main(void)
         TEST(test_unready_pods_can_keep_their_keys),
         TEST(test_weight_placement_and_metadata),
         TEST(test_the_port),
+        TEST(test_a_slice_with_one_of_several_ports_is_left_out),
+        TEST(test_a_second_port_of_the_service_moves_no_key),
+        TEST(test_the_slices_that_an_external_name_leaves_behind_are_left_out),
         TEST(test_one_family),
         TEST(test_of_duplicates_the_newest_wins),
         TEST(test_a_pod_of_two_services_keeps_one_weight),

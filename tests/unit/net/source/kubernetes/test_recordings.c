@@ -41,6 +41,15 @@ static void record_ring(const struct rf_group_state *group)
     json_decref(ring);
 }
 
+/* The recordings have no Services, so their slices must not claim to have their labels from one. */
+static char *without_controller(char *text)
+{
+    for (char *at = text; (at = strstr(at, "endpointslice-controller")) != NULL;) {
+        *at = 'x';
+    }
+    return text;
+}
+
 /* The events before the first bookmark are the list. */
 static void list(FILE *file)
 {
@@ -58,7 +67,7 @@ static void list(FILE *file)
         json_decref(event);
     }
     char *text = json_dumps(page, 0);
-    list_and_watch(text);
+    list_and_watch(without_controller(text));
     free(text);
     json_decref(page);
 }
@@ -71,7 +80,7 @@ static void watch(FILE *file)
     for (unsigned ms; fscanf(file, "%u\t", &ms) == 1 && getline(&line, &capacity, file) > 0;) {
         rig.now_ns = start_ns + ms * RF_MS;
         pass_ms(0);
-        receive(DATA, line);
+        receive(DATA, without_controller(line));
     }
     free(line);
     pass_ms(RF_KUBERNETES_HOLD_MS);
