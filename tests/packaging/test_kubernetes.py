@@ -386,7 +386,7 @@ def test_an_upgrade_from_the_previous_release_and_its_rollback_lose_no_write_or_
     assert_all_run(cluster.build.cache["CMAKE_PROJECT_VERSION"])
     eventually(lambda: operator.doctor() == HEALTHY)
 
-    [rollback] = re.findall(r"helm rollback .*", operator.guide)
+    [rollback] = re.findall(r".*helm rollback .*", operator.guide)
     operator.shell(rollback.replace("REVISION", "1"))
     assert_all_run("previous")
 
@@ -452,6 +452,7 @@ def test_the_runbook_restores_the_majority_after_two_nodes_have_died(kubernetes,
     assert_each_write_counts(start_rooms(kubernetes, operator, packages))
     router = kubernetes.pods("rooms-router")[0]
     [member] = [pod for pod in kubernetes.pods("rooms") if pod.node == router.node]
+    [survivor] = [pod for pod in kubernetes.pods("regfast") if pod.node == router.node]
     dead_nodes = [node for node in kubernetes.nodes if node.name != router.node]
     for node in dead_nodes:
         node.power_off()
@@ -459,18 +460,17 @@ def test_the_runbook_restores_the_majority_after_two_nodes_have_died(kubernetes,
 
     runbook = (operator.archive / "docs/operations/runbook.md").read_text()
     [taint] = re.findall(r"(?m)^kubectl taint .*NoExecute$", runbook)
-    [delete] = re.findall(r"kubectl delete node NODE", runbook)
+    [lower] = re.findall(r"kubectl exec POD -- regfast cluster-size [^`]*", runbook)
     for node in dead_nodes:
         operator.shell(taint.replace("NODE", node.name))
     eventually(lambda: PENDING_SYMPTOM in kubernetes.kubectl("describe pods -l app.kubernetes.io/name=regfast"))
-    for node in dead_nodes:
-        operator.shell(delete.replace("NODE", node.name))
+    operator.shell(lower.replace("POD", survivor.name))
     await_all_keys(kubernetes, router)
 
 
 @pytest.mark.parametrize("kubernetes", [1], indirect=True)
-def test_one_node_takes_all_registries(operator):
-    operator.install()
+def test_one_node_takes_all_registries_with_the_value_for_shared_nodes(operator):
+    operator.install("--wait", "--set allowSharedNodes=true")
     assert operator.doctor() == HEALTHY
 
 

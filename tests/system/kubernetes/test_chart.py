@@ -88,6 +88,21 @@ def test_separate_nodes_are_required_unless_a_value_allows_shared_ones(plane):
         assert ("whenUnsatisfiable: DoNotSchedule" in manifests) == is_required
 
 
+def test_the_registries_need_up_to_three_nodes(plane):
+    for replicas, nodes_count in (1, 1), (2, 2), (3, 3), (5, 3):
+        manifests = helm(plane, "template", CHART, "--set", f"replicas={replicas}").stdout
+        assert f"minDomains: {nodes_count}\n" in manifests
+
+
+def test_the_guide_restarts_no_registry_while_one_is_not_ready(plane):
+    guide = (TOP / "docs/operations/kubernetes.md").read_text()
+    words = "rollout restart", "image.tag", "helm rollback", "seccompProfile.type"
+    [check] = {line.partition(" && ")[0] for line in guide.splitlines() if any(word in line for word in words)}
+    install(plane, "unready")
+    command = check.removeprefix("kubectl ").replace("=1m", "=1s")
+    assert "pods to be ready" in plane.kubectl(f"-n unready {command}", code=1)
+
+
 def test_the_values_of_common_charts_reach_the_objects(cluster, plane):
     """https://github.com/goharbor/harbor-helm/issues/874"""
     values = {

@@ -8,7 +8,8 @@ spec:
   serviceName: {{ include "regfast.name" . }}-gossip
   # The first pod needs a second one to become ready.
   podManagementPolicy: Parallel
-  # In an update, clients get time to connect again before the next registry stops.
+  # In an update, clients get time to connect again before the next registry stops. With the policy above, Kubernetes 1.33
+  # ignores this pause, and 1.34 honors it.
   minReadySeconds: 5
   selector:
     matchLabels:
@@ -45,6 +46,8 @@ spec:
         # A drained node still counts, so its registry waits for it. Kubernetes would never separate two on one node again.
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
+          # Otherwise only existing nodes count, and one of two could get a majority.
+          minDomains: {{ min .Values.replicas 3 }}
           whenUnsatisfiable: DoNotSchedule
           labelSelector:
             matchLabels:
