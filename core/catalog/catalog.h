@@ -116,7 +116,8 @@ struct rf_group {
      * The group then counts as stale. */
     bool is_overdue;
 
-    bool has_leases; /* a member, in any state, has the source RF_MEMBER_LEASE */
+    bool has_leases;  /* a member, in any state, has the source RF_MEMBER_LEASE */
+    bool has_imports; /* this group of gossip and leases also lists imported members */
 
     /* The external rf_member_source that the group belongs to. 0, which equals RF_MEMBER_GOSSIP,
      * stands for gossip and leases alike. */
@@ -332,6 +333,14 @@ static inline bool rf_catalog_is_overdue(const struct rf_catalog *catalog,
     return rf_catalog_is_stalled(catalog) || (group != NULL && group->is_overdue);
 }
 
+/* Whether a shared group is stale because of its imported members. */
+static inline bool rf_catalog_has_stale_imports(const struct rf_catalog *catalog,
+                                                const struct rf_group *group)
+{
+    return group->has_imports &&
+           catalog->freshness.external_states[RF_MEMBER_ETCD_IMPORT] != RF_CLUSTER_CURRENT;
+}
+
 /* Like rf_catalog_state, but ignores whether the group is overdue or the writer is stalled. */
 static inline enum rf_cluster_state rf_catalog_source_state(const struct rf_catalog *catalog,
                                                             const struct rf_group *group)
@@ -341,7 +350,8 @@ static inline enum rf_cluster_state rf_catalog_source_state(const struct rf_cata
         return rf_freshness_state(*freshness, RF_WAIT_S_MIN);
     }
     if (!rf_source_is_external(group->source)) {
-        if (RF_UNLIKELY(group->has_kept || (freshness->awaits_hold && group->has_leases))) {
+        if (RF_UNLIKELY(group->has_kept || (freshness->awaits_hold && group->has_leases) ||
+                        rf_catalog_has_stale_imports(catalog, group))) {
             return RF_CLUSTER_STALE;
         }
         const bool may_resume = (freshness->resumed_waits >> group->wait_s & 1) != 0;

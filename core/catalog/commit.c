@@ -285,6 +285,7 @@ static bool fill_block(const struct rf_member_table *table, struct rf_member_tab
     name_placement(block, resets_history);
     next->digest = rf_digest_group(next->spec_text, block->members_digest_sum);
     next->source = (uint8_t)group->origin.source;
+    next->has_imports = group->origin.has_imports;
     next->wait_s = rf_source_is_external(next->source) ? RF_WAIT_S_MIN : longest_wait(waits, 0);
     next->resumed_wait_s = waits->counts[RF_WAIT_S_MIN] > 0 ? RF_WAIT_S_MIN : 0;
     next->has_kept = next->kept_count > 0;

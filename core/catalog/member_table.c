@@ -134,6 +134,22 @@ int rf_member_table_source(const struct rf_member_table *table, const char *grou
     return entry == NULL ? -1 : entry->source;
 }
 
+bool rf_member_table_visit_running(const struct rf_member_table *table, const char *group,
+                                   bool (*visit)(void *context, const struct rf_member *member),
+                                   void *context)
+{
+    const struct rf_member_table_group *found = rf_member_table_find_group(table, group);
+    if (found == NULL) {
+        return true;
+    }
+    RF_LIST_EACH(entry, &found->running, struct rf_member_table_entry, in_group) {
+        if (!visit(context, entry->record)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool rf_member_table_is_pending(const struct rf_member_table *table, const char *group,
                                 const char *id)
 {
@@ -612,7 +628,8 @@ void rf_member_table_set_origin(struct rf_member_table *table, const char *group
 {
     struct rf_member_table_group *found = rf_member_table_find_group(table, group);
     if (found != NULL && (found->origin.source != origin.source ||
-                          found->origin.fencing_token != origin.fencing_token)) {
+                          found->origin.fencing_token != origin.fencing_token ||
+                          found->origin.has_imports != origin.has_imports)) {
         found->origin = origin;
         table->needs_new_version = true;
         rf_groups_add(table, RF_GROUPS_DIRTY, found);

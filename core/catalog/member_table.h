@@ -85,10 +85,11 @@ bool rf_member_table_set_panic_threshold(struct rf_member_table *table, unsigned
  * that the last commit has deferred does not become current or alone by this, but overdue. */
 bool rf_member_table_set_freshness(struct rf_member_table *table, struct rf_freshness freshness);
 
-/* Becomes `source` and `fencing_token` in struct rf_group. A new group has zeros. */
+/* Becomes the fields with these names in struct rf_group. A new group has zeros. */
 struct rf_group_origin {
     enum rf_member_source source;
     uint64_t fencing_token;
+    bool has_imports;
 };
 
 /* Sets the origin of a group that has members, and ignores any other. A change gives the group a
@@ -126,6 +127,12 @@ size_t rf_member_table_members_count(const struct rf_member_table *table);
  */
 const struct rf_member *rf_member_table_find(const struct rf_member_table *table, const char *group,
                                              const char *id);
+
+/* Calls `visit` for each running member of a group, with its marks applied, until that returns
+ * false. Returns whether all calls have returned true. `visit` must not change the table. */
+bool rf_member_table_visit_running(const struct rf_member_table *table, const char *group,
+                                   bool (*visit)(void *context, const struct rf_member *member),
+                                   void *context);
 
 /* Whether a put or the removal of this member waits for a commit. */
 bool rf_member_table_is_pending(const struct rf_member_table *table, const char *group,

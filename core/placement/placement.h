@@ -70,7 +70,7 @@ static inline bool rf_placement_is_by_id(enum rf_placement placement)
 }
 
 /* The weight of a member that states none. In crc32 it is that of the Go registry's library, except
- * for the members of external sources, which never share a group with that library's members. */
+ * for the members of external sources. */
 static inline uint32_t rf_default_weight(enum rf_placement placement, enum rf_member_source source)
 {
     if (placement == RF_PLACEMENT_CRC32 && !rf_source_is_external(source)) {

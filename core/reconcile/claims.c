@@ -5,8 +5,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/text.h"
+#include "core/value/handover.h"
 
 struct owner {
     struct rf_map_key key;
@@ -28,6 +30,7 @@ struct entry {
     enum rf_member_source source;
     enum rf_standing undrained; /* its standing without a drain mark */
     enum rf_standing standing;
+    bool is_duplicate;
 };
 
 void rf_claims_fini(struct rf_claims *claims)
@@ -85,29 +88,40 @@ static enum rf_standing standing_of_owner(struct rf_member_table_sums sums,
     return sums.is_departed ? RF_STANDING_DEPARTED : RF_STANDING_NO_KEYS;
 }
 
-static unsigned precedence_of(enum rf_member_source source)
+static struct rival *find_rival(const struct rf_claims *claims, const char *group,
+                                enum rf_member_source source)
 {
-    return rf_source_yields(source) ? 0 : 1 + rf_source_kinds[source].precedence;
+    struct rival *rival = rf_map_find(&claims->rivals, group, NULL);
+    while (rival != NULL && rival->source != source) {
+        rival = rf_map_find_next(rival);
+    }
+    return rival;
+}
+
+/* Accepts NULL. */
+static enum rf_standing best_of(const struct rival *rival)
+{
+    enum rf_standing best = rival != NULL ? RF_STANDING_HEALTHY : RF_STANDING_ABSENT;
+    while (best > RF_STANDING_ABSENT && rival->counts[best] == 0) {
+        best--;
+    }
+    return best;
 }
 
 bool rf_claims_outranks(const struct rf_claims *claims, const struct rf_member_table *table,
                         const char *group, enum rf_member_source rival, enum rf_standing standing)
 {
     const enum rf_member_source owner = rf_claims_owner(claims, group);
-    const enum rf_standing to_beat = standing_of_owner(rf_member_table_sums(table, group), owner);
+    /* The owner's duplicates count too. They would count once it had lost the group, which would
+     * then change hands forever. */
+    const enum rf_standing listed = standing_of_owner(rf_member_table_sums(table, group), owner);
+    const enum rf_standing left_out = best_of(find_rival(claims, group, owner));
+    const enum rf_standing to_beat = MAX(listed, left_out);
     if (standing != to_beat) {
         return standing > to_beat;
     }
-    return standing > RF_STANDING_DEPARTED && precedence_of(rival) > precedence_of(owner);
-}
-
-static enum rf_standing best_of(const struct rival *rival)
-{
-    enum rf_standing best = RF_STANDING_HEALTHY;
-    while (best > RF_STANDING_ABSENT && rival->counts[best] == 0) {
-        best--;
-    }
-    return best;
+    return standing > RF_STANDING_DEPARTED &&
+           rf_source_kinds[rival].precedence > rf_source_kinds[owner].precedence;
 }
 
 void rf_claims_visit_winners(struct rf_claims *claims, const struct rf_member_table *table,
@@ -125,13 +139,43 @@ int rf_claims_admit(const struct rf_claims *claims, const char *group, enum rf_m
                     struct rf_error *err)
 {
     const enum rf_member_source owner = rf_claims_owner(claims, group);
-    if (rf_source_yields(owner) ||
-        rf_source_kinds[owner].precedence <= rf_source_kinds[source].precedence) {
+    if (rf_source_kinds[owner].precedence <= rf_source_kinds[source].precedence) {
         return 0;
     }
     return rf_error_set(err, -EEXIST,
                         "group %s has its members from %s; register there, or choose another group",
                         RF_QUOTED(group), rf_source_kinds[owner].server);
+}
+
+struct search {
+    const struct rf_member *lease;
+    const struct rf_member *found;
+};
+
+static bool is_spared(void *context, const struct rf_member *member)
+{
+    struct search *search = context;
+    const bool yields = member->source == RF_MEMBER_ETCD_IMPORT &&
+                        rf_member_handover_stage(search->lease) != RF_STAGE_PLAIN;
+    search->found = member;
+    return yields || rf_standing_of(member, false) != RF_STANDING_HEALTHY ||
+           strcmp(member->addr, search->lease->addr) == 0;
+}
+
+int rf_claims_admit_first(const struct rf_claims *claims, const struct rf_member_table *table,
+                          const struct rf_member *lease, struct rf_error *err)
+{
+    struct search search = {.lease = lease};
+    if (rf_claims_owner(claims, lease->group) != RF_CLAIM_NONE ||
+        rf_member_table_visit_running(table, lease->group, is_spared, &search)) {
+        return 0;
+    }
+    return rf_error_set(err, -EEXIST,
+                        "group %s has healthy %s members, which a lease in etcd would displace; to "
+                        "migrate, drain or stop them all, or register in a new group and move the "
+                        "clients",
+                        RF_QUOTED(lease->group),
+                        search.found->source == RF_MEMBER_ETCD_IMPORT ? "imported" : "gossiping");
 }
 
 /* ---- displaced members ---- */
@@ -149,12 +193,8 @@ static struct entry *find(const struct rf_claims *claims, uint8_t index, const c
 /* Finds or adds the member's source. Returns NULL if out of memory. */
 static struct rival *get_rival(struct rf_claims *claims, const struct rf_member *member)
 {
-    const enum rf_member_source source =
-        rf_source_is_external(member->source) ? member->source : RF_CLAIM_NONE;
-    struct rival *rival = rf_map_find(&claims->rivals, member->group, NULL);
-    while (rival != NULL && rival->source != source) {
-        rival = rf_map_find_next(rival);
-    }
+    const enum rf_member_source source = rf_claim_of(member->source);
+    struct rival *rival = find_rival(claims, member->group, source);
     if (rival == NULL &&
         (rival = rf_map_add(&claims->rivals, sizeof(*rival), member->group, NULL)) != NULL) {
         rival->source = source;
@@ -180,7 +220,7 @@ static void remove_entry(struct rf_claims *claims, struct entry *entry)
 }
 
 bool rf_claims_displace(struct rf_claims *claims, uint8_t index, const struct rf_member *member,
-                        bool is_drained)
+                        bool is_drained, bool is_duplicate)
 {
     struct entry *entry = find(claims, index, member->group, member->id);
     if (entry == NULL) {
@@ -196,6 +236,7 @@ bool rf_claims_displace(struct rf_claims *claims, uint8_t index, const struct rf
     }
     entry->index = index;
     entry->source = member->source;
+    entry->is_duplicate = is_duplicate;
     entry->undrained = rf_standing_of(member, false);
     set_standing(entry, rf_standing_of(member, is_drained));
     return true;
@@ -241,7 +282,7 @@ void rf_claims_describe(struct rf_claims *claims, enum rf_member_source source,
     RF_MAP_EACH(entry, &claims->displaced, struct entry) {
         const enum rf_member_source owner = rf_claims_owner(claims, entry->key.group);
         if ((owner != RF_CLAIM_NONE ? owner : entry->source) != source ||
-            entry->key.name[0] == '\0') {
+            entry->key.name[0] == '\0' || (entry->is_duplicate && owner == RF_CLAIM_NONE)) {
             continue;
         }
         status->displaced_count++;

@@ -2,11 +2,12 @@
  *
  * claims.h - tracks which source owns each group, and which other sources have members for it.
  *
- * An external source (etcd or Kubernetes) is the only source of a group that it owns. Gossip and
- * leases count as one source, RF_CLAIM_NONE, which owns all other groups. If several sources report
- * a group, the one with the best "standing" owns it, and among those the one with the highest
- * precedence (core/value/source.h). The members of the others are "displaced": they are left out of
- * the catalog. Only their names are stored, because their sources can report them again.
+ * An external source (etcd or Kubernetes) is the only source of a group that it owns. Gossip,
+ * leases and imports count as one source, RF_CLAIM_NONE, which owns all other groups. If several
+ * sources report a group, the one with the best "standing" owns it, and among those the one with
+ * the highest precedence (core/value/source.h). The members of the others are "displaced": they are
+ * left out of the catalog. Only their names are stored, because their sources can report them
+ * again.
  */
 #ifndef RF_CORE_RECONCILE_CLAIMS_H
 #define RF_CORE_RECONCILE_CLAIMS_H
@@ -17,8 +18,14 @@
 #include "core/value/source.h"
 
 /* The owner of a group that no external source owns. Although the value is RF_MEMBER_GOSSIP, the
- * group can have both gossip members and leased members. */
+ * group can have gossiping, leased and imported members. */
 #define RF_CLAIM_NONE RF_MEMBER_GOSSIP
+
+/* The owner under which the members of `source` are listed. */
+static inline enum rf_member_source rf_claim_of(enum rf_member_source source)
+{
+    return rf_source_kinds[source].precedence > 0 ? source : RF_CLAIM_NONE;
+}
 
 /* How well a member can serve its group. A source has the standing of its best member. */
 enum rf_standing {
@@ -62,15 +69,24 @@ void rf_claims_visit_winners(struct rf_claims *claims, const struct rf_member_ta
                              void *context);
 
 /* Checks whether `source` may add members to the group.
- * Errors: -EEXIST if the group belongs to a source with a higher precedence that does not yield. */
+ * Errors: -EEXIST if the group belongs to a source with a higher precedence. */
 RF_NODISCARD int rf_claims_admit(const struct rf_claims *claims, const char *group,
                                  enum rf_member_source source, struct rf_error *err);
 
+/* Checks whether etcd may store the first lease of a group, which takes the group as soon as it has
+ * keys. An exclusive member may take it from an import, and any member from its own process.
+ * Errors: -EEXIST if it would displace a healthy member of gossip or an import. */
+RF_NODISCARD int rf_claims_admit_first(const struct rf_claims *claims,
+                                       const struct rf_member_table *table,
+                                       const struct rf_member *lease, struct rf_error *err);
+
 /* Records or updates a displaced member. `index` is the position of its source in the reconciler's
  * array of sources. A healthy member with an empty id stands for the reservation of an empty group.
+ * A duplicate (imports.h) is no conflict, so rf_claims_describe skips it.
  * Returns false if out of memory. */
 RF_NODISCARD bool rf_claims_displace(struct rf_claims *claims, uint8_t index,
-                                     const struct rf_member *member, bool is_drained);
+                                     const struct rf_member *member, bool is_drained,
+                                     bool is_duplicate);
 
 /* Applies one of the registries' own marks to the displaced members with its name. */
 void rf_claims_note_mark(struct rf_claims *claims, const struct rf_mark *mark);

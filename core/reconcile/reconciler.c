@@ -2,7 +2,7 @@
  *
  * reconciler.c - validates the members that sources report, and stores them in the member table.
  *
- * Each group has one owning source, and the members of other sources are "displaced", that is, left
+ * Each group has one owner, and the members of other sources are "displaced", that is, left
  * out (claims.h). A source takes a group over while it reports members that outrank the owner's. If
  * its displaced members come to do so, the reconciler asks it for a "snapshot" (source.h).
  */
@@ -16,6 +16,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
+#include "core/reconcile/private.h"
 #include "core/value/record.h"
 
 RF_COUNTERS_INFO(rf_reconciler_counters_info, RF_RECONCILER_COUNTERS);
@@ -284,7 +285,7 @@ static int convert(struct rf_reconciler *reconciler, const struct rf_member *rep
     const struct rf_member *before =
         rf_member_table_find(reconciler->table, member->group, member->id);
     member->failure = member->is_unhealthy ? member->failure : RF_FAILURE_ERROR;
-    /* rf_reconciler_update_panic recomputes this before the member table is committed. */
+    /* rf_reconciler_prepare_commit recomputes this before the member table is committed. */
     member->in_panic = member->is_unhealthy && rf_member_state_is_active(member->state) &&
                        before != NULL && before->in_panic;
     if (member->since_ms == 0) {
@@ -355,6 +356,11 @@ static bool can_find(const struct rf_reconciler_source *state)
     return state->source != NULL && state->source->find != NULL;
 }
 
+static bool is_import(const struct rf_reconciler_source *state)
+{
+    return state->source != NULL && state->source->external == RF_MEMBER_ETCD_IMPORT;
+}
+
 /* Looks in the sources other than `source` for a member with this group and id whose rank is lower
  * (better) than `rank`. Stores the best one in the table, in place of the member from `source`.
  * Returns whether a member was stored. Does nothing if an external source owns the group. */
@@ -386,7 +392,7 @@ static bool hand_over(struct rf_reconciler *reconciler, uint8_t source, int rank
     return is_replaced;
 }
 
-static void remove_member(struct rf_reconciler *reconciler, uint8_t source,
+void rf_reconciler_remove(struct rf_reconciler *reconciler, uint8_t source,
                           const struct rf_member *reported)
 {
     const char *group = reported->group;
@@ -403,7 +409,7 @@ static void remove_member(struct rf_reconciler *reconciler, uint8_t source,
 /* Returns whether the candidate may be stored. If another source has a member with the same group
  * and id in the table, the member with the lower rank wins. The loser may be needed later, when the
  * winner is gone. If the loser's source has no `find` callback, only a snapshot can bring the loser
- * back, so this function sets that source's `has_omissions`. */
+ * back, so this function sets that source's `has_omissions`. imports.c retains its own members. */
 static bool takes_precedence(struct rf_reconciler *reconciler, uint8_t source,
                              const struct rf_member *member)
 {
@@ -415,21 +421,21 @@ static bool takes_precedence(struct rf_reconciler *reconciler, uint8_t source,
         rf_member_table_find(reconciler->table, member->group, member->id);
     const bool wins = rank_of(source, member->state) < rank_of(other, listed->state);
     struct rf_reconciler_source *loser = &reconciler->sources[wins ? other : source];
-    loser->has_omissions |= !can_find(loser);
+    loser->has_omissions |= !can_find(loser) && !is_import(loser);
     return wins;
 }
 
-static enum rf_member_source external_of(const struct rf_reconciler *reconciler, uint8_t source)
+static enum rf_member_source claim_of(const struct rf_reconciler *reconciler, uint8_t source)
 {
     const struct rf_source *interface = reconciler->sources[source].source;
-    return interface != NULL ? interface->external : RF_CLAIM_NONE;
+    return interface != NULL ? rf_claim_of(interface->external) : RF_CLAIM_NONE;
 }
 
 static void request_snapshot(void *context, enum rf_member_source external)
 {
     struct rf_reconciler *reconciler = context;
     for (uint8_t i = 0; i < (uint8_t)RF_MEMBER_SOURCES_COUNT; i++) {
-        reconciler->sources[i].needs_snapshot |= external_of(reconciler, i) == external;
+        reconciler->sources[i].needs_snapshot |= claim_of(reconciler, i) == external;
     }
 }
 
@@ -446,27 +452,46 @@ static bool displace(struct rf_reconciler *reconciler, uint8_t source,
     rf_counter_add(&reconciler->counters.members_displaced, 1);
     if (rf_reconciler_should_log(reconciler, member->id, member->group)) {
         rf_log(&reconciler->log, RF_LOG_WARN,
-               "member_displaced id=%s group=%s source=%s group_source=%s text=\"a group has one "
-               "source, so the member is left out: register it there, or in another group\"",
+               "member_displaced id=%s group=%s source=%s group_source=%s text=\"these sources "
+               "cannot share the group, so the member is left out: register it there, or in "
+               "another group\"",
                RF_QUOTED(member->id), RF_QUOTED(member->group),
                rf_member_source_name(member->source),
                owner != RF_CLAIM_NONE ? rf_member_source_name(owner) : "gossip,lease");
     }
     return rf_claims_displace(&reconciler->claims, source, member,
-                              rf_member_table_is_drained(reconciler->table, member));
+                              rf_member_table_is_drained(reconciler->table, member), false);
+}
+
+bool rf_reconciler_leave_out(struct rf_reconciler *reconciler, uint8_t source,
+                             const struct rf_member *reported, bool is_duplicate)
+{
+    const bool is_known =
+        rf_claims_forget(&reconciler->claims, source, reported->group, reported->id);
+    rf_reconciler_remove(reconciler, source, reported);
+    struct candidate candidate;
+    const struct rf_member *member = &candidate.member;
+    if (convert(reconciler, reported, NULL, &candidate, NULL) < 0) {
+        return true;
+    }
+    if (!is_duplicate && !is_known) {
+        return displace(reconciler, source, member);
+    }
+    return rf_claims_displace(&reconciler->claims, source, member,
+                              rf_member_table_is_drained(reconciler->table, member), is_duplicate);
 }
 
 /* ---- events ---- */
 
 /* Returns false if an allocation failed. */
-static bool put(struct rf_reconciler *reconciler, uint8_t source, const struct rf_member *reported,
-                const struct rf_tag_notes *notes)
+bool rf_reconciler_put(struct rf_reconciler *reconciler, uint8_t source,
+                       const struct rf_member *reported, const struct rf_tag_notes *notes)
 {
     struct rf_error err = {0};
     struct candidate candidate;
     int code = convert(reconciler, reported, notes, &candidate, &err);
     if (code == 0 &&
-        rf_claims_owner(&reconciler->claims, reported->group) != external_of(reconciler, source)) {
+        rf_claims_owner(&reconciler->claims, reported->group) != claim_of(reconciler, source)) {
         return displace(reconciler, source, &candidate.member);
     }
     if (code == -ENOENT ||
@@ -481,7 +506,7 @@ static bool put(struct rf_reconciler *reconciler, uint8_t source, const struct r
     }
     if (code < 0) {
         log_refused(reconciler, reported->id, &err);
-        remove_member(reconciler, source, reported);
+        rf_reconciler_remove(reconciler, source, reported);
     } else if (!rf_member_state_is_running(reported->state)) {
         (void)hand_over(reconciler, source, rank_of(source, reported->state), reported->group,
                         reported->id);
@@ -489,9 +514,10 @@ static bool put(struct rf_reconciler *reconciler, uint8_t source, const struct r
     return true;
 }
 
-bool rf_reconciler_update_panic(struct rf_reconciler *reconciler)
+bool rf_reconciler_prepare_commit(struct rf_reconciler *reconciler)
 {
-    return rf_member_table_update_panic(reconciler->table, log_panic, reconciler);
+    return rf_imports_review(reconciler) &&
+           rf_member_table_update_panic(reconciler->table, log_panic, reconciler);
 }
 
 /* Returns false if an allocation failed. */
@@ -501,7 +527,7 @@ static bool put_all(struct rf_reconciler *reconciler, uint8_t source,
     bool complete = true;
     for (size_t i = 0; i < event->count; i++) {
         const struct rf_tag_notes *notes = event->notes != NULL ? &event->notes[i] : NULL;
-        complete = put(reconciler, source, event->members[i], notes) && complete;
+        complete = rf_reconciler_put(reconciler, source, event->members[i], notes) && complete;
     }
     return complete;
 }
@@ -541,7 +567,7 @@ static bool change_owner(struct rf_reconciler *reconciler, const char *group,
         request_snapshot(reconciler, before); /* to record its reservation as displaced */
     }
     for (uint8_t i = 0; i < (uint8_t)RF_MEMBER_SOURCES_COUNT; i++) {
-        if (external_of(reconciler, i) == owner) {
+        if (claim_of(reconciler, i) == owner) {
             reconciler->sources[i].needs_snapshot |=
                 rf_claims_forget(&reconciler->claims, i, group, NULL);
         }
@@ -550,17 +576,19 @@ static bool change_owner(struct rf_reconciler *reconciler, const char *group,
     rf_member_table_sweep_group(reconciler->table, group, is_withdrawn ? NULL : on_takeover,
                                 reconciler);
     rf_member_table_set_origin(reconciler->table, group, (struct rf_group_origin){0});
+    rf_imports_touch(&reconciler->imports, group);
     return true;
 }
 
 void rf_reconciler_review_owners(struct rf_reconciler *reconciler)
 {
+    (void)rf_imports_review(reconciler); /* rf_reconciler_prepare_commit repeats what fails */
     rf_claims_visit_winners(&reconciler->claims, reconciler->table, request_snapshot, reconciler);
 }
 
-static enum rf_standing standing_of(struct rf_reconciler *reconciler,
-                                    const struct rf_member *reported,
-                                    const struct rf_tag_notes *notes)
+enum rf_standing rf_reconciler_standing(struct rf_reconciler *reconciler,
+                                        const struct rf_member *reported,
+                                        const struct rf_tag_notes *notes)
 {
     struct candidate candidate;
     if (convert(reconciler, reported, notes, &candidate, NULL) < 0) {
@@ -570,20 +598,29 @@ static enum rf_standing standing_of(struct rf_reconciler *reconciler,
                           rf_member_table_is_drained(reconciler->table, &candidate.member));
 }
 
+bool rf_reconciler_take_group(struct rf_reconciler *reconciler, const struct rf_member *reported,
+                              const struct rf_tag_notes *notes)
+{
+    const char *group = reported->group;
+    return rf_claims_owner(&reconciler->claims, group) == RF_CLAIM_NONE ||
+           !rf_claims_outranks(&reconciler->claims, reconciler->table, group, RF_CLAIM_NONE,
+                               rf_reconciler_standing(reconciler, reported, notes)) ||
+           change_owner(reconciler, group, RF_CLAIM_NONE, false);
+}
+
 /* Takes the groups in which the event's members outrank an external source. This must precede the
  * event, because both change_owner and a snapshot mark the table. Returns false if out of memory.
  */
 static bool take_groups(struct rf_reconciler *reconciler, const struct rf_source_event *event)
 {
     bool complete = true;
-    for (size_t i = 0; event->kind != RF_SOURCE_REMOVE && i < event->count; i++) {
+    for (size_t i = 0; i < event->count; i++) {
         const struct rf_member *member = event->members[i];
         const struct rf_tag_notes *notes = event->notes != NULL ? &event->notes[i] : NULL;
-        if (member->group != NULL &&
-            rf_claims_owner(&reconciler->claims, member->group) != RF_CLAIM_NONE &&
-            rf_claims_outranks(&reconciler->claims, reconciler->table, member->group, RF_CLAIM_NONE,
-                               standing_of(reconciler, member, notes))) {
-            complete &= change_owner(reconciler, member->group, RF_CLAIM_NONE, false);
+        if (member->group != NULL) {
+            rf_imports_touch(&reconciler->imports, member->group);
+            complete &= event->kind == RF_SOURCE_REMOVE ||
+                        rf_reconciler_take_group(reconciler, member, notes);
         }
     }
     return complete;
@@ -594,13 +631,13 @@ static bool take_groups(struct rf_reconciler *reconciler, const struct rf_source
 static bool claim_group(struct rf_reconciler *reconciler, uint8_t source,
                         const struct rf_group_event *group)
 {
-    const enum rf_member_source external = external_of(reconciler, source);
+    const enum rf_member_source external = claim_of(reconciler, source);
     const bool is_reserved = group->is_claimed && rf_tree_count(group->members) == 0;
     enum rf_standing standing = is_reserved ? RF_STANDING_HEALTHY : RF_STANDING_ABSENT;
     struct rf_tree_cursor cursor = rf_tree_select(group->members, rf_slice("", 0), 0);
     for (const struct rf_member *member;
          standing != RF_STANDING_HEALTHY && (member = rf_tree_next(&cursor)) != NULL;) {
-        const enum rf_standing own = standing_of(reconciler, member, NULL);
+        const enum rf_standing own = rf_reconciler_standing(reconciler, member, NULL);
         standing = MAX(standing, own);
     }
     rf_claims_forget(&reconciler->claims, source, group->name, NULL);
@@ -613,7 +650,8 @@ static bool claim_group(struct rf_reconciler *reconciler, uint8_t source,
         return change_owner(reconciler, group->name, external, false);
     }
     const struct rf_member reservation = {.group = group->name, .id = "", .source = external};
-    return !is_reserved || rf_claims_displace(&reconciler->claims, source, &reservation, false);
+    return !is_reserved ||
+           rf_claims_displace(&reconciler->claims, source, &reservation, false, false);
 }
 
 /* Applies the changes to a group that the source owns. Returns false if out of memory. */
@@ -625,7 +663,7 @@ static bool put_changes(struct rf_reconciler *reconciler, uint8_t source,
         const struct rf_member *record =
             rf_tree_find(group->members, rf_slice_text(group->changed[i]), NULL);
         if (record != NULL) {
-            complete &= put(reconciler, source, record, NULL);
+            complete &= rf_reconciler_put(reconciler, source, record, NULL);
         } else {
             (void)rf_member_table_remove(reconciler->table, group->name, group->changed[i]);
         }
@@ -645,10 +683,10 @@ static bool put_whole_group(struct rf_reconciler *reconciler, uint8_t source,
     bool complete = true;
     rf_member_table_mark(reconciler->table);
     RF_TREE_EACH(struct rf_member, record, group->members) {
-        complete &= put(reconciler, source, record, NULL);
+        complete &= rf_reconciler_put(reconciler, source, record, NULL);
     }
     if (complete &&
-        rf_claims_owner(&reconciler->claims, group->name) == external_of(reconciler, source)) {
+        rf_claims_owner(&reconciler->claims, group->name) == claim_of(reconciler, source)) {
         rf_member_table_sweep_group(reconciler->table, group->name, NULL, NULL);
     }
     return complete;
@@ -659,8 +697,8 @@ static bool put_whole_group(struct rf_reconciler *reconciler, uint8_t source,
 static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
                       const struct rf_group_event *group)
 {
-    struct rf_reconciler_source *state = &reconciler->sources[source];
-    const enum rf_member_source external = external_of(reconciler, source);
+    const struct rf_reconciler_source *state = &reconciler->sources[source];
+    const enum rf_member_source external = claim_of(reconciler, source);
     const bool is_difference = !group->is_whole && !state->has_lost_event &&
                                rf_claims_owner(&reconciler->claims, group->name) == external;
     bool complete = true;
@@ -681,9 +719,9 @@ static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
     if (rf_claims_owner(&reconciler->claims, group->name) == external) {
         rf_member_table_set_origin(
             reconciler->table, group->name,
-            (struct rf_group_origin){external, complete ? group->fencing_token : 0});
+            (struct rf_group_origin){.source = external,
+                                     .fencing_token = complete ? group->fencing_token : 0});
     }
-    state->has_lost_event |= !complete;
     return complete;
 }
 
@@ -692,9 +730,10 @@ static bool apply_snapshot(struct rf_reconciler *reconciler, uint8_t source,
 {
     struct rf_reconciler_source *state = &reconciler->sources[source];
     *state = (struct rf_reconciler_source){.source = state->source};
-    if (external_of(reconciler, source) != RF_CLAIM_NONE) {
+    if (claim_of(reconciler, source) != RF_CLAIM_NONE || is_import(state)) {
         return true;
     }
+    rf_imports_touch(&reconciler->imports, NULL);
     rf_claims_forget(&reconciler->claims, source, NULL, NULL);
     rf_member_table_mark(reconciler->table);
     bool complete = put_all(reconciler, source, event);
@@ -733,13 +772,19 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
         (void)rf_member_table_set_panic_threshold(reconciler->table, event->panic_threshold);
         break;
     case RF_SOURCE_MARK:
+        rf_imports_touch(&reconciler->imports, event->mark.group);
         rf_claims_note_mark(&reconciler->claims, &event->mark);
         return rf_member_table_put_mark(reconciler->table, &event->mark);
-    case RF_SOURCE_GROUP:
-        return put_group(reconciler, source, event->group);
+    case RF_SOURCE_GROUP: {
+        struct rf_reconciler_source *state = &reconciler->sources[source];
+        const bool complete = is_import(state) ? rf_imports_apply(reconciler, source, event->group)
+                                               : put_group(reconciler, source, event->group);
+        state->has_lost_event |= !complete;
+        return complete;
+    }
     case RF_SOURCE_REMOVE:
         for (size_t i = 0; i < event->count; i++) {
-            remove_member(reconciler, source, event->members[i]);
+            rf_reconciler_remove(reconciler, source, event->members[i]);
         }
         break;
     }
@@ -748,5 +793,6 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
 
 void rf_reconciler_fini(struct rf_reconciler *reconciler)
 {
+    rf_imports_fini(&reconciler->imports);
     rf_claims_fini(&reconciler->claims);
 }

@@ -9,6 +9,7 @@
  * If several sources report the same group and id, a running member wins over a member that has
  * left or failed. In a tie, the source with the lowest index wins. An external source (etcd or
  * Kubernetes) can "claim" a group, which then has only the members of that source (claims.h).
+ * Imported members share their group with gossip and leases (imports.h).
  *
  * A source's "snapshot" is an event that lists all of its members (source.h).
  */
@@ -23,6 +24,7 @@
 #include "core/catalog/member_table.h"
 #include "core/metrics/counters.h"
 #include "core/reconcile/claims.h"
+#include "core/reconcile/imports.h"
 #include "core/reconcile/source.h"
 
 enum {
@@ -83,9 +85,10 @@ struct rf_reconciler {
     struct rf_log_limit log_limit; /* enforces RF_RECONCILER_LINES_MAX */
     struct rf_reconciler_source sources[RF_MEMBER_SOURCES_COUNT]; /* in order of precedence */
     struct rf_claims claims;
+    struct rf_imports imports;
 };
 
-/* Frees the reconciler's claims, but not the member table. */
+/* Frees the reconciler's claims and imports, but not the member table. */
 void rf_reconciler_fini(struct rf_reconciler *reconciler);
 
 /*
@@ -105,9 +108,10 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
 RF_NODISCARD int rf_reconciler_admit(struct rf_reconciler *reconciler,
                                      const struct rf_member *reported, struct rf_error *err);
 
-/* Decides for each changed group whether it is in panic mode, in which unhealthy members stay in
- * the ring. Call it before each commit of the table. Returns false if out of memory. */
-bool rf_reconciler_update_panic(struct rf_reconciler *reconciler);
+/* Decides for each changed group which imported members it lists, and whether it is in panic mode,
+ * in which unhealthy members stay in the ring. Call it before each commit of the table. Returns
+ * false if out of memory. */
+bool rf_reconciler_prepare_commit(struct rf_reconciler *reconciler);
 
 /* Returns true if `reason` was not yet logged for `id`, and the rate limit allows a line. The pair
  * then counts as logged. `id` is a member id or a group name. */

@@ -2,9 +2,9 @@
  *
  * source.h - the kinds of source from which members come, and what sets each kind apart.
  *
- * Gossip and leases share their groups. Every other source is external: it follows another server
- * and reports whole groups, which then have no other members. docs/internals/extending.md explains
- * how to add one.
+ * Every source but gossip and leases is external: it follows another server and reports whole
+ * groups. Gossip, leases and imports share their groups, and the other sources do not.
+ * docs/internals/extending.md explains how to add one.
  */
 #ifndef RF_CORE_VALUE_SOURCE_H
 #define RF_CORE_VALUE_SOURCE_H
@@ -27,8 +27,6 @@ enum RF_ONE_BYTE rf_member_source {
 enum {
     RF_FIRST_EXTERNAL_SOURCE = RF_MEMBER_LEASE + 1,
     RF_EXTERNAL_SOURCES_COUNT = RF_MEMBER_SOURCES_COUNT - RF_FIRST_EXTERNAL_SOURCE,
-    /* A source with this precedence ranks even below gossip and leases, and refuses no writes. */
-    RF_PRECEDENCE_YIELDS = 1,
 };
 
 /* X(value, name, server, precedence, has_fencing_tokens): see struct rf_source_kind. The registry
@@ -36,12 +34,12 @@ enum {
 #define RF_EXTERNAL_SOURCES(X)                                  \
     X(RF_MEMBER_ETCD, etcd, "etcd", 2, true)                    \
     X(RF_MEMBER_KUBERNETES, kubernetes, "Kubernetes", 3, false) \
-    X(RF_MEMBER_ETCD_IMPORT, etcd_import, "etcd", RF_PRECEDENCE_YIELDS, false)
+    X(RF_MEMBER_ETCD_IMPORT, etcd_import, "etcd", 0, false)
 
 struct rf_source_kind {
     const char *server;  /* that an external source follows, for messages */
     const char *file;    /* in the data directory, for the groups of an external source */
-    unsigned precedence; /* decides between equal claims to a group (claims.h); 0: not external */
+    unsigned precedence; /* decides between equal claims to a group (claims.h); 0: it shares */
     /* Its groups have fencing tokens. Their owners must then depend on nothing but the source, so
      * the registries' panic threshold, drain marks and memory limits do not change them. */
     bool has_fencing_tokens;
@@ -58,11 +56,6 @@ const char *rf_member_source_name(unsigned source);
 static inline bool rf_source_is_external(enum rf_member_source source)
 {
     return source > RF_MEMBER_LEASE;
-}
-
-static inline bool rf_source_yields(enum rf_member_source source)
-{
-    return rf_source_kinds[source].precedence == RF_PRECEDENCE_YIELDS;
 }
 
 enum { RF_EXTERNAL_TEXT_SIZE = 512 };

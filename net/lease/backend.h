@@ -25,15 +25,17 @@ struct rf_lease_order {
      * so that they are stored as soon as all registries know them. */
     bool is_reduced;
 
-    /* These two are set for a PUT, and may be used only during `submit`. */
+    /* These three are set for a PUT, and may be used only during `submit`. */
     const struct rf_group *group; /* in the published catalog, or NULL */
     rf_leases_admit *admit;       /* checks the member against the catalog's limits */
+    /* For a backend that does not share its groups: see rf_claims_admit_first. */
+    int (*admit_first)(void *context, const struct rf_member *member, struct rf_error *err);
 
     /* For a backend that completes `write` itself, directly before it does so. Logs the result.
      * Returns false, and replaces the result with an error, if the write is a PUT whose access
      * token has been revoked meanwhile. */
     bool (*conclude)(const struct rf_lease_order *order);
-    void *context; /* of `admit` and `conclude` */
+    void *context; /* of these functions */
 };
 
 struct rf_lease_backend {

@@ -419,7 +419,7 @@ static bool commit(struct rf_reconciler_thread *thread)
     struct rf_error err = {0};
     struct rf_catalog *catalog = NULL;
     const struct rf_log *log = &thread->reconciler.log;
-    int ret = rf_reconciler_update_panic(&thread->reconciler)
+    int ret = rf_reconciler_prepare_commit(&thread->reconciler)
                   ? rf_member_table_commit(thread->reconciler.table, &catalog, &err)
                   : rf_error_set(&err, -ENOMEM, "out of memory for a group's panic mode");
     if (ret != 0) {

@@ -130,6 +130,12 @@ static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_e
     return rf_reconciler_admit(writes->reconciler, &member, err);
 }
 
+static int admit_first(void *context, const struct rf_member *member, struct rf_error *err)
+{
+    const struct rf_reconciler *reconciler = ((const struct rf_lease_writes *)context)->reconciler;
+    return rf_claims_admit_first(&reconciler->claims, reconciler->table, member, err);
+}
+
 static bool has_peers(const struct rf_lease_writes *writes)
 {
     return rf_leases_status(writes->shared->leases).size > 1;
@@ -568,6 +574,7 @@ static bool execute_lease(struct rf_lease_writes *writes, struct rf_lease_order 
         lease->points = lease->token != NULL ? count_points(writes, lease) : 0;
         order->group = find_group(writes, lease->member.group);
         order->admit = admit;
+        order->admit_first = admit_first;
         refuse_load_fields(writes, order);
         warn_of_new_address(writes, &order->request);
         order->write->reweighted_instance = find_reweighted(writes, &order->request);

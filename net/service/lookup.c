@@ -47,6 +47,9 @@ static const char *message_of(const struct rf_catalog *catalog, enum rf_cluster_
         return "this registry has not published the latest change of the group; retry, or run "
                "regfast doctor";
     }
+    if (group != NULL && rf_catalog_has_stale_imports(catalog, group)) {
+        return external_messages[RF_MEMBER_ETCD_IMPORT];
+    }
     if (group == NULL || !rf_source_is_external(group->source)) {
         return messages[state];
     }

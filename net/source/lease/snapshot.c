@@ -174,9 +174,11 @@ static bool is_saved(const struct rf_group *group)
            strcmp(group->name, RF_REGISTRY_GROUP) != 0;
 }
 
-static bool is_running(const struct rf_member *member)
+/* The imported members of a shared group have a file of their own. */
+static bool belongs_in_file(const struct rf_member *member)
 {
-    return member != NULL && rf_member_state_is_running(member->state);
+    return member != NULL && rf_member_state_is_running(member->state) &&
+           !rf_source_is_external(member->source);
 }
 
 /* Lists a member of `group`, or its removal if that is NULL. These three functions return false if
@@ -202,7 +204,8 @@ static bool list_group(struct rf_unsaved_list *list, const struct rf_catalog *ca
                        const struct rf_group *group, bool is_removed)
 {
     RF_TREE_EACH(struct rf_member, member, is_saved(group) ? group->members : NULL) {
-        if (is_running(member) && !list_member(list, catalog, is_removed ? NULL : group, member)) {
+        if (belongs_in_file(member) &&
+            !list_member(list, catalog, is_removed ? NULL : group, member)) {
             return false;
         }
     }
@@ -221,9 +224,9 @@ static bool list_changes(struct rf_unsaved_list *list, const struct rf_catalog *
     bool is_listed = true;
     for (size_t i = 0; is_listed && i < group->members_count; i++) {
         const struct rf_member_diff *member = &group->members[i];
-        if (is_running(member->after)) {
+        if (belongs_in_file(member->after)) {
             is_listed = list_member(list, catalog, group->after, member->after);
-        } else if (is_running(member->before)) {
+        } else if (belongs_in_file(member->before)) {
             is_listed = list_member(list, catalog, NULL, member->before);
         }
     }

@@ -152,42 +152,39 @@ def test_prefixes_names_and_weights(cluster, etcd):
     assert "object_skipped" not in registry.log()
 
 
-def test_it_neither_joins_nor_displaces_another_source(cluster, etcd):
+def test_it_joins_gossip_but_no_group_that_is_kept_in_etcd(cluster, etcd):
     early = importing(cluster, etcd, "go-zero:first go-zero:second", "-allow-leases")
     etcd.put_all({"first/web/1": A, "second/web/1": B})
     early.await_alive(A, group="web")
     until(lambda: "web: several prefixes" in finding(early, "malformed_objects"))
     service = early.service("web", "gossiping", "10.0.0.8:80")
-    early.await_alive("gossiping", group="web")
+    early.await_alive(A, "gossiping", group="web")
     etcd.delete("first/web/1")
-    until(lambda: f"belongs to gossip or leases: 1, such as '{B}'" in finding(early, "displaced_members"))
-    assert set(early.members("web")) == {"gossiping"}
+    early.await_alive(B, "gossiping", group="web")
     service.stop()
-    until(lambda: set(early.members("web")) == {B})
+    early.await_alive(B, group="web")
 
     path = "/v1/groups/web/members/leased"
-    until(lambda: early.request("PUT", path, {"addr": A, "ttl": 600}).status == 200)
+    until(lambda: early.request("PUT", path, {"addr": B, "ttl": 600}).status == 200)  # the same process
     late = importing(cluster, etcd, "go-zero:second")
     for registry in (early, late):
         until(lambda registry=registry: "belongs to etcd: 1" in finding(registry, "displaced_members"))
         await_token(registry, "leased")
     early.request("DELETE", path)
     for registry in (early, late):
-        until(
-            lambda registry=registry: set(registry.members("web")) == {B} and not finding(registry, "displaced_members")
-        )
+        until(lambda registry=registry: registry.alive("web") == {B} and not finding(registry, "displaced_members"))
 
 
 def test_a_member_without_keys_does_not_displace_it(cluster, etcd):
-    etcd.put_all({"web/1": A, "web/2": B})
     registry = importing(cluster, etcd, "go-zero:web", "-allow-leases")
-    registry.await_alive(A, B, group="web")
 
     def put(**fields):
         body = {"addr": f"127.0.0.1:{port}", "instance": 1, **fields}
         until_equal(lambda: registry.try_put("web", "leased", **body).status, 200)
 
     port = cluster.reserve_port()
+    put(check="tcp")  # after the import, the first lease would be refused
+    etcd.put_all({"web/1": A, "web/2": B})
     for fields in {"check": "tcp"}, {"weight": 0}, {"healthy": False}:
         put(**fields)
         until(lambda: "'leased' in 'web', from etcd" in finding(registry, "displaced_members"))

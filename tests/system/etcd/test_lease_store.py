@@ -78,13 +78,13 @@ def recording_owners(registries):
 
 
 def test_a_running_cluster_gains_an_import_by_a_rolling_restart(cluster, etcd):
-    """etcd also has a service with the name of the leased group, which must not get its keys."""
-    etcd.put("web/1", B)
+    """etcd also has the address of the leased members, which must not get keys a second time."""
     registries = []
     for name in "abc":
         options = "-allow-leases", "-workers", 1, "-data-dir", cluster.dir / name
         registries.append(cluster.registry(*options, name=name, join=registries[0] if registries else None))
     listener = cluster.enter(socket.create_server((cluster.ip, 0)))
+    etcd.put("web/1", f"{cluster.ip}:{listener.getsockname()[1]}")
     names = "plain", "drained", "light", "pinned"
     for name in names:
         cluster.leased_service(registries, "web", name, f"{cluster.ip}:{listener.getsockname()[1]}", "-ttl", "1m")
@@ -164,14 +164,18 @@ def test_leases_work_while_etcd_does_not_answer(cluster, etcd):
     assert registry.alive("api") == {A} and is_stale(registry, "api")
 
 
-def test_a_leased_member_displaces_the_import_only_while_it_can_own_keys(cluster, etcd):
+def test_a_leased_member_gets_its_share_of_an_imported_group_when_it_passes_its_check(cluster, etcd):
     registry = cluster.registry(*importing(etcd), "-allow-leases")
     registry.await_alive(A, group="api")
     port = cluster.reserve_port()
     registry.put("api", "leased", f"{cluster.ip}:{port}", check="tcp")
-    assert registry.alive("api") == {A}
+
+    def ring():
+        return {name for name, member in registry.members("api").items() if member["in_ring"]}
+
+    assert ring() == {A}
     with socket.create_server((cluster.ip, port)):
-        registry.await_alive("leased", group="api")
+        until_equal(ring, {A, "leased"})
         assert registry.write("DELETE", "/v1/groups/api/members/leased").status == 200
     registry.await_alive(A, group="api")
 

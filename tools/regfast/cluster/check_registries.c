@@ -390,7 +390,8 @@ static void check_ignored(const struct round *round, const struct cli_registry *
             "Members get no keys because their group belongs to %s: %" PRIu64 ", such as %s.",
             has_lost ? "gossip or leases" : source,
             rf_cli_info_number(registry, CLI_TEXT("%s_displaced", source)), displaced);
-        finding.advice = "A group has one source. Register them there, or in another group.";
+        finding.advice = "Groups of Kubernetes or etcd, and those with the exclusive handover, are "
+                         "not shared. Register the members there, or in another group.";
         rf_cli_findings_add(round->findings, finding);
     }
     if (malformed != NULL) {

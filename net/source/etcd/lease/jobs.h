@@ -54,6 +54,7 @@ struct rf_etcd_job {
     /* Why the catalog would not accept the member, or code 0. It applies only if the write adds the
      * member, or changes its weight or placement. */
     struct rf_error refusal;
+    bool refuses_only_first; /* `refusal` does not apply if the group has leases */
     struct rf_error outcome;
     struct rf_lease_result result;
     /* The write uses more of the quota of the client's access token. While this job is active, the

@@ -30,6 +30,13 @@ enum {
     PRESENCE_TTL_S = 5,
     PRESENCE_INTERVAL_MS = 1250,
     MARKS_INTERVAL_S = 3600,
+    RESTART_S = 15 * 60, /* how long a group counts as leased after its last lease has ended */
+};
+
+/* A group that has lost a member's key. This outlasts a loss of etcd's data, unlike the seal. */
+struct departure {
+    struct rf_map_key key;
+    uint64_t forget_ns;
 };
 
 struct rf_etcd_leases {
@@ -45,6 +52,7 @@ struct rf_etcd_leases {
     struct rf_etcd_jobs jobs;
     uint64_t hash_seed; /* secret, because clients choose the names that order the jobs */
     struct rf_reader reader;
+    struct rf_map departures;
     char output[RF_OUTPUT_SIZE_MAX + 1]; /* storage for the current plan's check output */
     size_t record_jobs_count;
     uint64_t checks_version; /* of the table, when the check thread was last woken */
@@ -89,6 +97,10 @@ static void admit(const struct rf_etcd_leases *self, struct rf_etcd_job *job,
     }
     job->refusal.code = order->admit(order->context, lease, is_new, &job->refusal);
     lease->member.placement = stated;
+    if (job->refusal.code == 0) {
+        job->refusal.code = order->admit_first(order->context, &lease->member, &job->refusal);
+        job->refuses_only_first = true;
+    }
 }
 
 static bool submit(struct rf_lease_backend *backend, const struct rf_lease_order *order)
@@ -186,6 +198,25 @@ static uint64_t received_sequence(const struct rf_etcd_leases *self,
     return instance != NULL ? instance->received_sequence : 0;
 }
 
+/* Whether the group has leases, even displaced ones, or has had some until recently. Otherwise one
+ * stray gossiping member could lock a restarting group out. Tombstones do not count, because a
+ * refused client leaves one too. They can cause a first seal, but only a change replaces that. */
+static bool has_leases(const struct rf_etcd_leases *self, const struct rf_etcd_plan *plan)
+{
+    const struct rf_etcd_view *view = self->jobs.view;
+    const struct rf_etcd_hold *hold = view->find_hold(view->source, plan->group);
+    const struct rf_etcd_group *group = rf_etcd_store_group(plan->store, plan->group);
+    const struct rf_etcd_entry *seal =
+        rf_etcd_store_find(plan->store, RF_ETCD_SEAL, plan->group, "");
+    const struct departure *departure = rf_map_find(&self->departures, plan->group, NULL);
+    return (departure != NULL && rf_clock_ns() < departure->forget_ns) ||
+           (hold != NULL && hold->leases_count + hold->unknown_count > 0) ||
+           (group != NULL && (rf_tree_count(group->keys.trees[RF_ETCD_MEMBER]) > 0 ||
+                              rf_tree_count(group->keys.trees[RF_ETCD_STANDBY]) > 0)) ||
+           (rf_etcd_entry_is_valid(seal) && seal->mod_revision != seal->create_revision &&
+            plan->now_ms < seal->value->seal.token + RESTART_S * UINT64_C(1000));
+}
+
 static int plan_put(struct rf_etcd_leases *self, struct rf_etcd_job *job, struct rf_etcd_plan *plan)
 {
     const struct rf_lease_request *request = &job->order.request;
@@ -196,7 +227,8 @@ static int plan_put(struct rf_etcd_leases *self, struct rf_etcd_job *job, struct
         return code;
     }
     int refusal = job->order.request.lease.token != NULL ? check_quota(self, job, plan) : 0;
-    if (refusal == 0 && plan->needs_admission && job->refusal.code != 0) {
+    if (refusal == 0 && plan->needs_admission && job->refusal.code != 0 &&
+        !(job->refuses_only_first && has_leases(self, plan))) {
         job->outcome = job->refusal;
         refusal = job->outcome.code;
     }
@@ -425,6 +457,11 @@ uint64_t rf_etcd_leases_run(struct rf_etcd_leases *self, const struct rf_etcd_vi
     if (view->is_current && now_ns >= self->marks_ns) {
         self->marks_ns = now_ns + MARKS_INTERVAL_S * RF_S;
         prolong_marks(self, view->store);
+        RF_MAP_EACH(departure, &self->departures, struct departure) {
+            if (now_ns >= departure->forget_ns) {
+                rf_map_delete(&self->departures, departure);
+            }
+        }
     }
     return rf_earlier(next_ns, rf_etcd_jobs_run(&self->jobs, view));
 }
@@ -435,6 +472,11 @@ void rf_etcd_leases_note(struct rf_etcd_leases *self, const struct rf_etcd_entry
     lock(self);
     rf_etcd_table_note(&self->table, before, after);
     unlock(self);
+    if (after == NULL && before != NULL && before->kind == RF_ETCD_MEMBER) {
+        struct departure *departure =
+            RF_MUST(rf_map_get(&self->departures, sizeof(*departure), before->group, NULL));
+        departure->forget_ns = rf_clock_ns() + RESTART_S * RF_S;
+    }
 }
 
 void rf_etcd_leases_keep(struct rf_etcd_leases *self, const struct rf_etcd_entry *entry,
@@ -481,6 +523,7 @@ void rf_etcd_leases_free(struct rf_etcd_leases *leases)
 {
     if (leases != NULL) {
         rf_reader_fini(&leases->reader);
+        rf_map_fini(&leases->departures);
         rf_etcd_table_fini(&leases->table);
         free(leases);
     }

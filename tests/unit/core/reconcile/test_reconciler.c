@@ -342,7 +342,7 @@ static void see_checked(struct fixture *fixture, const char *id, char kind)
     node.state = strchr("fF", kind) != NULL ? RF_MEMBER_FAILED : node.state;
     const struct rf_gossip_members members = {.count = 1, .items = &node};
     assert_true(apply_nodes(fixture, 0, RF_SOURCE_UPSERT, &members));
-    rf_reconciler_update_panic(&fixture->reconciler);
+    rf_reconciler_prepare_commit(&fixture->reconciler);
 }
 
 static void unhealthy_members_have_keys_only_without_a_healthy_one_whatever_was_before(void **state)
@@ -671,7 +671,7 @@ static size_t count_derived(struct fixture *fixture, const struct rf_member *con
     const struct rf_source_event event = {
         .kind = RF_SOURCE_UPSERT, .members = records, .count = count};
     assert_true(rf_reconciler_apply(&fixture->reconciler, 0, &event));
-    assert_true(rf_reconciler_update_panic(&fixture->reconciler));
+    assert_true(rf_reconciler_prepare_commit(&fixture->reconciler));
     struct rf_catalog *catalog = NULL;
     assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &catalog, NULL), 0);
     const struct rf_group *group = rf_catalog_group(catalog, "web", 3);

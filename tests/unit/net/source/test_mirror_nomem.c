@@ -17,6 +17,7 @@
 
 #include "core/base/clock.h"
 #include "core/reconcile/reconciler.h"
+#include "core/value/meta.h"
 #include "core/value/record.h"
 #include "net/service/lookup.h"
 #include "net/source/mirror.h"
@@ -155,7 +156,7 @@ static const struct rf_group *commit(void)
     }
     (void)rf_member_table_set_freshness(reconciler->table, freshness);
     struct rf_catalog *next;
-    assert_true(rf_reconciler_update_panic(reconciler));
+    assert_true(rf_reconciler_prepare_commit(reconciler));
     assert_int_equal(rf_member_table_commit(reconciler->table, &next, NULL), 0);
     if (next != NULL) {
         rf_catalog_free(catalog);
@@ -168,17 +169,17 @@ static const struct rf_group *commit(void)
     return rf_catalog_group(catalog, "web", 3);
 }
 
-/* Does what the reconciler thread does, and returns the group "web". */
-static const struct rf_group *publish(void)
+/* Returns whether any source was asked. */
+static bool take_snapshots(void)
 {
-    take_events();
-    rf_reconciler_review_owners(reconciler);
+    bool has_asked = false;
     for (uint8_t i = 0; i < SOURCES_COUNT; i++) {
         struct rf_source *source = reconciler->sources[i].source;
         struct rf_source_event event;
         if (!reconciler->sources[i].needs_snapshot && !is_incomplete[i]) {
             continue;
         }
+        has_asked = true;
         is_incomplete[i] = false;
         if (i == GOSSIP) {
             gossip(RF_SOURCE_SNAPSHOT, gossiping);
@@ -188,6 +189,18 @@ static const struct rf_group *publish(void)
         }
     }
     take_events();
+    return has_asked;
+}
+
+/* Does what the reconciler thread does, and returns the group "web". */
+static const struct rf_group *publish(void)
+{
+    take_events();
+    rf_reconciler_review_owners(reconciler);
+    /* If the import's snapshot takes a group, the gossiping members follow in a second round. */
+    if (take_snapshots()) {
+        (void)take_snapshots();
+    }
     return commit();
 }
 
@@ -236,10 +249,11 @@ static void a_group_has_the_members_of_its_best_source_after_any_history(void **
         const int best = claims[KUBERNETES] ? KUBERNETES : claims[ETCD] ? ETCD : GOSSIP;
         const enum rf_member_source owner =
             best == GOSSIP ? RF_MEMBER_GOSSIP : RF_MEMBER_ETCD + best - ETCD;
+        /* All members have one address, so a gossiping one hides each imported one. */
         const bool is_imported = best == GOSSIP && gossiping == 0;
         assert_group(publish(), is_imported ? RF_MEMBER_ETCD_IMPORT : owner,
                      masks[is_imported ? IMPORT : best], best == ETCD ? token : 0);
-        int displaced_count = is_imported ? 0 : __builtin_popcount(masks[IMPORT]);
+        int displaced_count = best == GOSSIP ? 0 : __builtin_popcount(masks[IMPORT]);
         for (int i = 0; i < best; i++) {
             displaced_count += __builtin_popcount(masks[i]);
         }
@@ -255,12 +269,16 @@ static void a_group_has_the_members_of_its_best_source_after_any_history(void **
 
 enum condition { GONE, DRAINING, DRAINED, UNCHECKED, UNHEALTHY, HEALTHY, CONDITIONS_COUNT };
 
+static const char *imported_addr, *gossip_meta;
+
 /* Each source has one member, with an id of its own. */
 static void report(int source, enum condition condition)
 {
     struct rf_member members[MEMBERS_COUNT];
     (void)fill(members, 1U << source);
     struct rf_member member = members[0];
+    member.addr = source == IMPORT ? imported_addr : member.addr;
+    member.meta = source == GOSSIP ? gossip_meta : member.meta;
     member.weight = condition == DRAINING ? 0 : member.weight;
     member.is_unhealthy = condition == UNCHECKED || condition == UNHEALTHY;
     member.failure = condition == UNCHECKED ? RF_FAILURE_NEVER_PASSED : RF_FAILURE_ERROR;
@@ -282,12 +300,13 @@ static void report(int source, enum condition condition)
     assert_true(rf_reconciler_apply(reconciler, GOSSIP, &mark));
 }
 
-static void a_member_without_keys_displaces_no_other_source_after_any_history(void **state)
+static void check_any_history(bool is_duplicate, bool is_exclusive)
 {
-    (void)state;
     static const int by_precedence[SOURCES_COUNT] = {IMPORT, GOSSIP, ETCD, KUBERNETES};
     static const int ranks[CONDITIONS_COUNT] = {0, 1, 1, 1, 2, 3};
     enum condition conditions[SOURCES_COUNT] = {GONE};
+    imported_addr = is_duplicate ? "10.0.0.1:80" : "10.0.0.2:80";
+    gossip_meta = is_exclusive ? RF_HANDOVER_KEY "=" RF_HANDOVER_EMPTY "\n" : NULL;
     unsigned seed = 1;
     for (int step = 0; step < 20000; step++) {
         const int source = rand_r(&seed) % SOURCES_COUNT;
@@ -297,17 +316,48 @@ static void a_member_without_keys_displaces_no_other_source_after_any_history(vo
             continue;
         }
         int best = IMPORT;
-        size_t count = 0;
+        unsigned present = 0;
         for (int i = 0; i < SOURCES_COUNT; i++) {
             const int next = by_precedence[i];
             best = ranks[conditions[next]] >= ranks[conditions[best]] ? next : best;
-            count += conditions[next] != GONE;
+            present |= (unsigned)(conditions[next] != GONE) << next;
+        }
+        const bool is_shared = best == GOSSIP || best == IMPORT;
+        unsigned listed = present & (is_shared ? 1U << GOSSIP | 1U << IMPORT : 1U << best);
+        if ((listed & 1U << GOSSIP) != 0 && (is_duplicate || (is_exclusive && best == GOSSIP))) {
+            listed = 1U << GOSSIP;
         }
         const struct rf_group *group = publish();
-        assert_group(group, best == GOSSIP ? RF_MEMBER_GOSSIP : RF_MEMBER_ETCD + best - ETCD,
-                     count > 0 ? 1U << best : 0, 0);
-        assert_int_equal(reconciler->claims.displaced.table.count, count - (count > 0));
+        if (listed == (1U << GOSSIP | 1U << IMPORT)) {
+            assert_int_equal(group->members_count, 2);
+            assert_true(group->has_imports && group->source == RF_MEMBER_GOSSIP);
+        } else {
+            const int only = listed != 0 ? __builtin_ctz(listed) : GOSSIP;
+            assert_group(group, only == GOSSIP ? RF_MEMBER_GOSSIP : RF_MEMBER_ETCD + only - ETCD,
+                         listed, 0);
+            assert_true(group == NULL || !group->has_imports);
+        }
+        assert_int_equal(reconciler->claims.displaced.table.count,
+                         __builtin_popcount(present & ~listed));
     }
+}
+
+static void a_member_without_keys_displaces_no_other_source_after_any_history(void **state)
+{
+    (void)state;
+    check_any_history(false, false);
+}
+
+static void an_imported_duplicate_is_hidden_after_any_history(void **state)
+{
+    (void)state;
+    check_any_history(true, false);
+}
+
+static void an_exclusive_member_displaces_the_import_after_any_history(void **state)
+{
+    (void)state;
+    check_any_history(false, true);
 }
 
 static void departed_members_keep_nobody_out(void **state)
@@ -694,6 +744,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_group_has_the_members_of_its_best_source_after_any_history),
         TEST(a_member_without_keys_displaces_no_other_source_after_any_history),
+        TEST(an_imported_duplicate_is_hidden_after_any_history),
+        TEST(an_exclusive_member_displaces_the_import_after_any_history),
         TEST(departed_members_keep_nobody_out),
         TEST(a_token_never_comes_with_part_of_its_members),
         TEST(a_token_never_comes_with_part_of_a_difference),

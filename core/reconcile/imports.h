@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * imports.h - decides which members of -etcd-import are listed beside gossiping and leased ones.
+ *
+ * All three share a group. An imported member is left out in two cases:
+ * - It is a "duplicate": a running member of gossip or leases has its address or its id. So a
+ *   process that registers in both ways gets one share of the keys, and can be drained.
+ * - The group has the exclusive handover, in which imported members cannot take part, and no
+ *   imported member has a better standing (claims.h) than all others.
+ *
+ * The imported records are retained, so that one returns in the catalog in which its lease ends.
+ */
+#ifndef RF_CORE_RECONCILE_IMPORTS_H
+#define RF_CORE_RECONCILE_IMPORTS_H
+
+#include "core/base/list.h"
+#include "core/base/map.h"
+#include "core/reconcile/source.h"
+
+struct rf_reconciler;
+
+/* All zero: no imports. */
+struct rf_imports {
+    struct rf_map groups;
+    struct rf_list changed; /* the groups that wait for rf_imports_review */
+    uint8_t source;         /* the reconciler's index of the import, if there are groups */
+};
+
+void rf_imports_fini(struct rf_imports *imports);
+
+/* Applies an event of the import. Returns false if out of memory. */
+RF_NODISCARD bool rf_imports_apply(struct rf_reconciler *reconciler, uint8_t source,
+                                   const struct rf_group_event *event);
+
+/* Notes that the owner, a mark or another source's member has changed in `group`. NULL stands for
+ * all groups. */
+void rf_imports_touch(struct rf_imports *imports, const char *group);
+
+/* Lists or leaves out the imported members of the changed groups. Returns false if out of memory;
+ * call it again later. Cost: O(members) for a changed group with several sources, otherwise O(1).
+ */
+bool rf_imports_review(struct rf_reconciler *reconciler);
+
+#endif
