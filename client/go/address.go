@@ -3,7 +3,9 @@
 package regfast
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -30,7 +32,8 @@ var (
 //
 // It starts from the source address of a connection to a registry, and keeps that while the host has it.
 // If that is a loopback address, but other hosts can reach the cluster, it takes this host's address
-// toward the cluster. The member advertises this address unless its server listens only elsewhere.
+// toward the cluster. The member advertises this address unless its server listens only at another address
+// that the cluster can use. Other hosts would take a loopback address for their own.
 type addrDetector struct {
 	port uint16
 
@@ -44,6 +47,8 @@ type addrDetector struct {
 	isRouted bool
 	// serverIP is the address at which the server has accepted a connection, or the zero value.
 	serverIP netip.Addr
+	// loopbackIP is set while the server has been found only at that address, which is not advertised.
+	loopbackIP netip.Addr
 }
 
 // newAddrDetector returns the detector for a valid address, or nil if the address already has a host.
@@ -183,13 +188,13 @@ func (d *addrDetector) chooseHostIP(registries *registries) {
 	}
 }
 
-// findServer returns the first address at which the server listens, or else hostIP. It does not probe serverIP
+// findServer sets serverIP to the first address at which the server listens. It does not probe that address
 // again, so repeated calls make no connections to the server.
-func (d *addrDetector) findServer() netip.Addr {
+func (d *addrDetector) findServer() {
 	if d.serverIP == d.hostIP {
-		return d.hostIP
+		return
 	}
-	candidates := slices.Concat([]netip.Addr{d.hostIP}, ownAddresses(), loopbacks)
+	candidates := slices.Concat([]netip.Addr{d.hostIP}, ownAddresses())
 	if d.hostIP.IsLoopback() {
 		candidates = slices.Concat([]netip.Addr{d.hostIP}, loopbacks, ownAddresses())
 	}
@@ -198,11 +203,31 @@ func (d *addrDetector) findServer() netip.Addr {
 		i := slices.IndexFunc(candidates, func(ip netip.Addr) bool { return ip == d.serverIP || listens(ip, d.port) })
 		if i < 0 {
 			d.serverIP = netip.Addr{}
-			return d.hostIP
+			return
 		}
 		d.serverIP = candidates[i]
 	}
-	return d.serverIP
+}
+
+// findLoopbackServer reports once that the server listens only on loopback, unlike the cluster.
+func (d *addrDetector) findLoopbackServer() bool {
+	if d.serverIP.IsValid() || d.hostIP.IsLoopback() {
+		d.loopbackIP = netip.Addr{}
+		return false
+	}
+	if d.loopbackIP.IsValid() {
+		return false
+	}
+	i := slices.IndexFunc(loopbacks, func(ip netip.Addr) bool { return listens(ip, d.port) })
+	if i < 0 {
+		return false
+	}
+	// The server may have begun to listen on all addresses after the others had refused.
+	if d.findServer(); d.serverIP.IsValid() {
+		return false
+	}
+	d.loopbackIP = loopbacks[i]
+	return true
 }
 
 // updateAddr completes an address without a host, and reports whether the server listens there. cn is
@@ -226,7 +251,13 @@ func (r *Registration) updateAddr(cn *conn) bool {
 		}
 	})
 	d.chooseHostIP(&r.client.registries)
-	addr := netip.AddrPortFrom(d.findServer(), d.port).String()
+	d.findServer()
+	if d.findLoopbackServer() {
+		r.log.Warn(fmt.Sprintf("regfast: the server listens only on loopback, which other hosts cannot reach: "+
+			"let it listen at %s, or set the member's address to %s if all its clients are on this host",
+			netip.AddrPortFrom(d.hostIP, d.port), netip.AddrPortFrom(d.loopbackIP, d.port)))
+	}
+	addr := netip.AddrPortFrom(cmp.Or(d.serverIP, d.hostIP), d.port).String()
 	r.mu.update(func() { r.fields.addr = addr })
 	return d.serverIP.IsValid()
 }

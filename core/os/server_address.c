@@ -3,12 +3,16 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "core/os/connect.h"
 #include "core/os/own_address.h"
 
 enum { PROBE_MS = 250, CANDIDATES_MAX = 1 + RF_OWN_ADDRESSES_MAX + 2 };
+
+static const struct rf_address loopbacks[] = {{.ip = {127, 0, 0, 1}, .ip_size = 4},
+                                              {.ip = {[15] = 1}, .ip_size = 16}};
 
 /* A closed port refuses at once. A busy server, whose accept queue is full, is silent instead. */
 static bool listens(const struct rf_address *address)
@@ -27,7 +31,7 @@ static bool listens(const struct rf_address *address)
     return code == 0 || code == -EINPROGRESS;
 }
 
-static size_t list_candidates(const struct rf_address *guess,
+static size_t list_candidates(const struct rf_address *guess, bool allows_loopback,
                               struct rf_address candidates[CANDIDATES_MAX])
 {
     size_t count = 0;
@@ -35,8 +39,10 @@ static size_t list_candidates(const struct rf_address *guess,
     if (!rf_address_is_loopback(guess)) {
         count += rf_own_addresses(candidates + count);
     }
-    candidates[count++] = (struct rf_address){.ip = {127, 0, 0, 1}, .ip_size = 4};
-    candidates[count++] = (struct rf_address){.ip = {[15] = 1}, .ip_size = 16};
+    if (allows_loopback) {
+        candidates[count++] = loopbacks[0];
+        candidates[count++] = loopbacks[1];
+    }
     if (rf_address_is_loopback(guess)) {
         count += rf_own_addresses(candidates + count);
     }
@@ -52,25 +58,61 @@ static struct rf_server_address first_open(const struct rf_server_address *known
     for (size_t i = 0; i < count; i++) {
         if ((known->is_open && rf_address_equal(&known->address, &candidates[i])) ||
             listens(&candidates[i])) {
-            return (struct rf_server_address){candidates[i], true};
+            return (struct rf_server_address){.address = candidates[i], .is_open = true};
         }
     }
-    return (struct rf_server_address){candidates[0], false};
+    return (struct rf_server_address){.address = candidates[0]};
 }
 
-bool rf_server_address_update(struct rf_server_address *server, const struct rf_address *guess)
+bool rf_server_address_update(struct rf_server_address *server, const struct rf_address *guess,
+                              bool is_cluster_on_loopback)
 {
     if (server->is_open && rf_address_equal(&server->address, guess)) {
         return false;
     }
-    const struct rf_address before = server->address;
+    const struct rf_server_address before = *server;
+    const bool allows_loopback = is_cluster_on_loopback || rf_address_is_loopback(guess);
     struct rf_address candidates[CANDIDATES_MAX];
-    const size_t count = list_candidates(guess, candidates);
+    const size_t count = list_candidates(guess, allows_loopback, candidates);
     *server = first_open(server, candidates, count);
-    if (server->is_open) { /* it may have begun to listen after a better address had refused */
+    const char *loopback_host = NULL;
+    if (!server->is_open && !allows_loopback) {
+        loopback_host = before.loopback_host != NULL ? before.loopback_host
+                                                     : rf_find_loopback_host(guess->port);
+    }
+    /* It may have begun to listen after a better address had refused. */
+    if (server->is_open || loopback_host != before.loopback_host) {
         *server = first_open(server, candidates, count);
     }
-    return !rf_address_equal(&before, &server->address);
+    server->loopback_host = server->is_open ? NULL : loopback_host;
+    return !rf_server_address_equal(&before, server);
+}
+
+bool rf_server_address_equal(const struct rf_server_address *a, const struct rf_server_address *b)
+{
+    return rf_address_equal(&a->address, &b->address) && a->loopback_host == b->loopback_host;
+}
+
+const char *rf_find_loopback_host(uint16_t port)
+{
+    static const char *const hosts[] = {"127.0.0.1", "[::1]"};
+    for (size_t i = 0; i < sizeof(hosts) / sizeof(hosts[0]); i++) {
+        struct rf_address address = loopbacks[i];
+        address.port = port;
+        if (listens(&address)) {
+            return hosts[i];
+        }
+    }
+    return NULL;
+}
+
+int rf_server_loopback_error(const char *loopback_host, const char *addr, struct rf_error *err)
+{
+    return rf_error_set(
+        err, -EADDRNOTAVAIL,
+        "the server listens only on loopback, which other hosts cannot reach: let it "
+        "listen at %s, or set addr to %s%s if all its clients are on this host",
+        addr, loopback_host, strrchr(addr, ':'));
 }
 
 bool rf_port_is_public(uint16_t port)

@@ -101,7 +101,8 @@ static bool find_server(const struct rf_advertise *advertise,
                         const struct rf_advertise_host *clients, struct rf_server_address *server)
 {
     if (advertise->finds_server && clients->is_auto) {
-        return rf_server_address_update(server, &clients->address);
+        return rf_server_address_update(server, &clients->address,
+                                        advertise->is_cluster_on_loopback);
     }
     const bool has_changed = !rf_address_equal(&server->address, &clients->address);
     server->address = clients->address;

@@ -36,6 +36,7 @@ struct rf_advertise {
     struct rf_advertise_host gossip;
     struct rf_advertise_host clients;
     bool finds_server;               /* as in struct rf_gossip_config */
+    bool is_cluster_on_loopback;     /* all nodes gossip there, and the registries serve there */
     struct rf_server_address server; /* in the tag: that of `clients`, unless `finds_server` */
     uint8_t meta[RF_META_SIZE_MAX];  /* the tags as configured */
     size_t meta_size;

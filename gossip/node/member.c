@@ -293,6 +293,9 @@ static int set_health(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
         strcmp(health->output, gossip->health.output) == 0) {
         return 0;
     }
+    if (gossip->health.is_unhealthy && !health->is_unhealthy) {
+        gossip->advertise.server.is_open = false; /* after a restart it may listen elsewhere */
+    }
     int code = announce_health(gossip, now_ns, tags, health, err);
     if (code == 0) {
         gossip->health = *health;

@@ -10,6 +10,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/entries.h"
 #include "core/base/random.h"
 #include "core/base/text.h"
 #include "core/base/thread.h"
@@ -322,6 +323,8 @@ static int start(struct rf_gossip *gossip, const struct rf_gossip_config *config
     }
     strcpy(gossip->name, config->name);
     gossip->advertise.finds_server = config->finds_server;
+    gossip->advertise.is_cluster_on_loopback =
+        config->finds_server && config->bind != NULL && rf_entry_is_loopback(config->bind);
     gossip->advertise.peer = rf_first_peer(config->seeds, config->seeds_count);
     const int meta_size = first_tags(gossip, config, meta, err);
     if (meta_size < 0) {

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
@@ -10,6 +11,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/entries.h"
 #include "core/base/heap.h"
 #include "core/base/text.h"
 #include "gossip/codec/tags.h"
@@ -234,7 +236,7 @@ static void poll_state(struct rf_gossip *gossip)
 static void poll_server(struct rf_gossip *gossip)
 {
     const struct rf_server_address *server = &gossip->advertise.server;
-    if (gossip->on_server != NULL && !rf_address_equal(&server->address, &gossip->server.address)) {
+    if (gossip->on_server != NULL && !rf_server_address_equal(server, &gossip->server)) {
         gossip->server = *server;
         gossip->on_server(gossip->on_state_context, server);
     }
@@ -329,9 +331,26 @@ static int watch_sockets(const struct rf_gossip *gossip, const struct rf_gossip_
     return watch(gossip, sockets->tcp_fd, KEY_TCP);
 }
 
+static bool gossips_beyond_loopback(const struct rf_push_node_state *node)
+{
+    return !rf_address_is_loopback(&node->address);
+}
+
+/* A registry may gossip on loopback, and still have clients on other hosts. */
+static bool opens_cluster(const struct rf_push_node_state *node)
+{
+    const struct rf_slice addr = rf_tags_value(node->meta, "addr");
+    char text[RF_ADDRESS_TEXT_SIZE];
+    (void)snprintf(text, sizeof(text), "%.*s", (int)addr.size,
+                   addr.size > 0 ? (const char *)addr.data : "");
+    return gossips_beyond_loopback(node) ||
+           (rf_slice_equal_text(rf_tags_value(node->meta, "group"), RF_REGISTRY_GROUP) &&
+            !rf_entry_is_loopback(text));
+}
+
 /* A previous process with this node's name does not count. */
-static bool lists_member_beyond_loopback(const struct rf_gossip *gossip,
-                                         const struct rf_stream_message *message)
+static bool lists_node(const struct rf_gossip *gossip, const struct rf_stream_message *message,
+                       bool (*matches)(const struct rf_push_node_state *node))
 {
     if (message == NULL || message->type != RF_MESSAGE_PUSH_PULL) {
         return false;
@@ -339,7 +358,7 @@ static bool lists_member_beyond_loopback(const struct rf_gossip *gossip,
     struct rf_push_node_state node;
     struct rf_unpacker nodes = rf_unpacker(message->push_pull.nodes);
     while (rf_stream_next_node(&nodes, &node, NULL)) {
-        if (node.state == RF_NODE_ALIVE && !rf_address_is_loopback(&node.address) &&
+        if (node.state == RF_NODE_ALIVE && matches(&node) &&
             !rf_slice_equal_text(node.name, gossip->name)) {
             return true;
         }
@@ -374,6 +393,8 @@ static void widen_bind(struct rf_gossip *gossip, uint64_t now_ns)
     gossip->advertised = gossip->joiner.own[0] = advertise.gossip.address;
     gossip->bound = gossip->joiner.own[1] = sockets.bound;
 }
+
+static void poll_advertise(struct rf_gossip *gossip, uint64_t now_ns);
 
 /* ---- inputs ---- */
 
@@ -491,7 +512,15 @@ static void stream_result(struct rf_gossip *gossip, uint64_t now_ns,
     char text[RF_ADDRESS_TEXT_SIZE];
     const uint8_t *reply = NULL;
     size_t reply_size = 0;
-    if (gossip->widens_bind && lists_member_beyond_loopback(gossip, result->message)) {
+    if (gossip->advertise.is_cluster_on_loopback &&
+        lists_node(gossip, result->message, opens_cluster)) {
+        gossip->advertise.is_cluster_on_loopback = false;
+        if (gossip->advertise.clients.is_auto && !gossip->is_leaving) {
+            gossip->advertise_at_ns = now_ns; /* before this node announces itself */
+            poll_advertise(gossip, now_ns);
+        }
+    }
+    if (gossip->widens_bind && lists_node(gossip, result->message, gossips_beyond_loopback)) {
         widen_bind(gossip, now_ns);
     }
     if (result->message != NULL &&

@@ -83,6 +83,7 @@ static void server_changed(void *context, const struct rf_server_address *server
     struct regfast_registration *registration = context;
     char addr[RF_ADDRESS_TEXT_SIZE];
     rf_own_member_set_addr(&registration->own, rf_address_format(&server->address, addr));
+    atomic_store(&registration->loopback_host, server->loopback_host);
 }
 
 int regfast_registration_state(struct regfast_registration *registration)
@@ -516,6 +517,10 @@ int regfast_registration_wait(struct regfast_registration *registration, uint32_
     while (((code = check_started(registration, &err)) == -ETIMEDOUT || code == -EEXIST) &&
            rf_clock_ns() < deadline_ns) {
         rf_clock_sleep(WAIT_STEP_MS * RF_MS); /* a signal only makes it poll earlier */
+    }
+    const char *loopback_host = code == 0 ? atomic_load(&registration->loopback_host) : NULL;
+    if (loopback_host != NULL) {
+        code = rf_server_loopback_error(loopback_host, registration->advertised_addr, &err);
     }
     return code < 0 ? rf_client_report(code, &err, errbuf, errbuf_size) : 0;
 }

@@ -31,6 +31,7 @@ struct regfast_registration {
     void (*on_state)(void *context, int state);
     void *on_state_context;
     struct rf_own_member own;
+    _Atomic(const char *) loopback_host;        /* as in struct rf_server_address */
     char addr[RF_NAME_SIZE_MAX + 1];            /* as configured */
     char advertised_addr[RF_NAME_SIZE_MAX + 1]; /* as advertised, with the host filled in */
     /* Of the tags in rf_member_fields; "": unset. */

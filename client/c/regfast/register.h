@@ -206,6 +206,8 @@ REGFAST_API const char *regfast_registration_addr(const struct regfast_registrat
  * REGFAST_EDENIED, REGFAST_ETLS no registry allows leases, accepts the credentials, or allows the
  * slow start or the handover to read the group: the library keeps trying; -EINVAL the group's
  * placement or the TLS settings allow no slow start: the member has no keys, and keeps trying;
+ * -EADDRNOTAVAIL `addr` has no host, and the server listens only on loopback, unlike the cluster:
+ * the member has joined, but its requests fail until the server listens at another address;
  * -EPERM the weight is not allowed beside a Go registry: the registration has ended; REGFAST_ELIMIT
  * the gossip tags have no room for the default weight: the registration has ended; -EACCES all
  * registries reject the lease as invalid: the registration has ended; -EIDRM the member was deleted

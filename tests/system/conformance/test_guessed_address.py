@@ -5,7 +5,7 @@ import select
 import socket
 
 import pytest
-from harness import until
+from harness import TIMEOUT_S, until
 from harness.drivers import Driver
 
 OPTIONS = "-allow-leases", "-workers", "1"
@@ -47,7 +47,10 @@ def addr_of(registry):
         ("[::]", "10.77.0.1", "::", "[fd00::1]"),
         ("[::]", "127.0.0.1", "0.0.0.0", "10.77.0.1"),
         ("[::]", "[::1]", "0.0.0.0", "10.77.0.1"),
-        ("[::]", "127.0.0.1", "127.0.0.1", "127.0.0.1"),
+        ("[::]", "127.0.0.1", "127.0.0.1", "10.77.0.1"),
+        ("[::]", "10.77.0.1", "127.0.0.1", "10.77.0.1"),
+        ("[::]", "10.77.0.1", "::1", "10.77.0.1"),
+        ("127.0.0.1", "127.0.0.1", "127.0.0.1", "127.0.0.1"),
         ("[::]", "10.77.0.1", "10.77.9.9", "10.77.9.9"),
         ("127.0.0.1", "127.0.0.1", "0.0.0.0", "127.0.0.1"),
         ("127.0.0.1", "127.0.0.1", "10.77.0.1", "10.77.0.1"),
@@ -61,6 +64,18 @@ def test_the_server_listens_at_the_first_address(cluster, command, host, registr
     listen(cluster, host, server_ip)
     register(cluster, command, host, given)
     assert addr_of(registry) == f"{expected}:{PORT}"
+
+
+def test_a_server_on_loopback_is_not_advertised_to_other_hosts(cluster, command, host):
+    registry = cluster.registry(*OPTIONS, host=host)
+    driver = register(cluster, command, host, registry.addr)
+    assert addr_of(registry) == f"10.77.0.1:{PORT}"
+    assert select.select([listen(cluster, host, "127.0.0.1")], [], [], TIMEOUT_S)[0]
+    if command[0] != cluster.build.dir / "tests/conformance_driver":  # the C library has no log
+        driver.wait_for(f"let it listen at 10.77.0.1:{PORT}, or set .* to 127.0.0.1:{PORT} if all its clients")
+    assert f"127.0.0.1:{PORT}" not in registry.log()
+    listen(cluster, host, "10.77.9.9")
+    until(lambda: addr_of(registry) == f"10.77.9.9:{PORT}")
 
 
 def test_a_server_that_listens_late_or_restarts_is_found(cluster, command, host):

@@ -33,20 +33,20 @@ def start_both(cluster, hosts, seed, *options):
     return start(cluster, hosts[0], "a", *options), start(cluster, hosts[1], "b", *options, "-registries", seed)
 
 
-def register(cluster, host, name, seed):
+def register(cluster, host, name, seed, *options, check="none"):
     return cluster.start(
         cluster.build.regfast,
         "register",
         "-check",
-        "none",
+        check,
+        *options,
         "-group",
         "web",
         "-id",
         name,
         "-addr",
         ":80",
-        "-profile",
-        "local",
+        *(() if "-lease" in options else ("-profile", "local")),
         "-registries",
         seed,
         host=host,
@@ -100,34 +100,115 @@ def test_a_service_stays_on_loopback_as_long_as_the_cluster_does(cluster, hosts)
     assert "'late' address=127" not in a.log()
 
 
-@pytest.mark.parametrize("ip, warns", [("127.0.0.1", False), ("0.0.0.0", True)])
+def listen(cluster, host, ip):
+    server = cluster.enter(host.socket(socket.AF_INET6 if ":" in ip else socket.AF_INET))
+    server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    if ":" in ip:
+        server.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+    server.bind((ip, 80))
+    server.listen(1000)
+    return server
+
+
+def is_in_ring(registry, name, addr):
+    member = registry.members("web").get(name, {})
+    return member.get("addr") == addr and member.get("in_ring")
+
+
+def remedy(port):
+    return f"let it listen at {A}:{port}, or set addr to 127.0.0.1:{port} if all its clients are on this host"
+
+
+@pytest.mark.parametrize("ip", ["127.0.0.1", "0.0.0.0"])
 @pytest.mark.parametrize("options", [("-lease",), ("-registries", "127.0.0.1:7370")], ids=["lease", "gossip"])
-def test_run_warns_of_a_server_on_loopback_unless_the_cluster_is_there_too(cluster, hosts, options, ip, warns):
+def test_run_advertises_loopback_only_if_the_cluster_is_there_too(cluster, hosts, options, ip):
     plug(hosts, A, B)
     registry = start(cluster, hosts[0], "a", "-allow-leases", "-bind", ip, "-addr", ip)
     server = sys.executable, "-m", "http.server", "-b", "127.0.0.1", 8081
     options += "-group", "web", "-id", "web-1", "-port", 8081, "-drain", 0
     run = cluster.start(cluster.build.regfast, "run", *options, "--", *server, host=hosts[0])
-    until(lambda: sees(registry, "web-1", "127.0.0.1:8081"))
+    if ip == "127.0.0.1":
+        until(lambda: is_in_ring(registry, "web-1", "127.0.0.1:8081"))
+    else:
+        run.wait_for(remedy(8081))
+        assert "web-1" not in registry.log()
     run.send_signal(signal.SIGTERM)
     run.wait()
-    assert ("other hosts cannot reach it" in run.log()) == warns
+    assert ("other hosts cannot reach" in run.log()) == (ip != "127.0.0.1")
     assert "_rejected" not in registry.log()
 
 
-@pytest.mark.parametrize("ip, expected", [("::", "[fd00::1]"), ("127.0.0.1", "127.0.0.1")])
-def test_a_gossiping_member_follows_its_server(cluster, hosts, ip, expected):
+each_way = pytest.mark.parametrize("way", [("-lease",), ()], ids=["lease", "gossip"])
+FAST = "-check-interval", "100ms"
+
+
+@each_way
+@pytest.mark.parametrize("seed, check", [(A, "tcp"), ("127.0.0.1", "tcp"), ("127.0.0.1", "none")])
+def test_a_server_on_loopback_has_no_keys_until_other_hosts_reach_it(cluster, hosts, way, seed, check):
+    plug(hosts, A, B)
+    registry = start(cluster, hosts[0], "a", "-allow-leases", "-bind", "0.0.0.0", "-addr", "0.0.0.0")
+    cluster.leased_service([A], "web", "other", f"{B}:80", host=hosts[1])  # against panic mode
+    listen(cluster, hosts[0], "127.0.0.1")
+    register(cluster, hosts[0], "web-1", seed, *way, *FAST, check=check).wait_for(remedy(80))
+    until(lambda: "web-1" in registry.members("web") and not is_in_ring(registry, "web-1", f"{A}:80"))
+    assert registry.members("web")["web-1"]["addr"] == f"{A}:80" and "addr='127.0.0.1:80'" not in registry.log()
+    listen(cluster, hosts[0], A)
+    until(lambda: is_in_ring(registry, "web-1", f"{A}:80"))
+
+
+def test_a_registry_that_gossips_on_loopback_may_have_clients_on_other_hosts(cluster, hosts):
+    plug(hosts, A, B)
+    registry = start(cluster, hosts[0], "a", "-bind", "127.0.0.1", "-addr", "0.0.0.0", "-advertise", f"{A}:9800")
+    listen(cluster, hosts[0], "127.0.0.1")
+    register(cluster, hosts[0], "web-1", "127.0.0.1:7370").wait_for(remedy(80))
+    until(lambda: sees(registry, "web-1", f"{A}:80"))
+    assert "127.0.0.1:80" not in registry.log()
+
+
+@each_way
+def test_a_check_tries_the_advertised_address_and_follows_a_restarted_server(cluster, hosts, way):
     plug(hosts, A, B)
     plug(hosts, "fd00::1", "fd00::2")
-    registry = start(cluster, hosts[0], "a")
+    registry = start(cluster, hosts[0], "a", "-allow-leases", "-bind", "0.0.0.0", "-addr", "0.0.0.0")
+    server = listen(cluster, hosts[1], B)
+    listen(cluster, hosts[1], "127.0.0.1")
+    member = register(cluster, hosts[1], "web-1", A, *way, *FAST, check="tcp")
+    until(lambda: is_in_ring(registry, "web-1", f"{B}:80"))
+    listen(cluster, hosts[1], "fd00::2")
+    server.close()
+    member.wait_for("unhealthy after")
+    until(lambda: is_in_ring(registry, "web-1", "[fd00::2]:80"))
+
+
+@pytest.mark.unsanitized
+@pytest.mark.parametrize("lease", [True, False])
+def test_python_names_the_remedy_for_a_server_on_loopback(regfast, cluster, hosts, lease):
+    plug(hosts, A, B)
+    start(cluster, hosts[0], "a", "-allow-leases", "-bind", A, "-addr", A)
+    program = f"""import regfast, socket, time
+options = dict(addr=":80", registries="{A}", lease={lease}, drain=0)
+with regfast.register("web", id="early", **options), socket.create_server(("127.0.0.1", 80)):
+    try:
+        with regfast.register("web", id="late", **options):
+            pass
+    except regfast.Error as error:
+        print(error.name, error, flush=True)
+    time.sleep(600)
+"""
+    member = cluster.start(sys.executable, "-c", program, host=hosts[0])
+    member.wait_for("EADDRNOTAVAIL .*" + remedy(80))
+    member.wait_for("'early' gets no requests: .*" + remedy(80))
+    member.kill()
+
+
+def test_a_gossiping_member_follows_its_server(cluster, hosts):
+    plug(hosts, A, B)
+    plug(hosts, "fd00::1", "fd00::2")
+    registry = start(cluster, hosts[0], "a", "-bind", "0.0.0.0", "-addr", "0.0.0.0")
     register(cluster, hosts[0], "web-1", A)
     until(lambda: sees(registry, "web-1", f"{A}:80"))
-    server = cluster.enter(hosts[0].socket(socket.AF_INET6 if ":" in ip else socket.AF_INET))
-    if ":" in ip:
-        server.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
-    server.bind((ip, 80))
-    server.listen()
-    until(lambda: sees(registry, "web-1", f"{expected}:80"))
+    listen(cluster, hosts[0], "::")
+    until(lambda: sees(registry, "web-1", "[fd00::1]:80"))
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,6 @@
 
 #include "core/base/clock.h"
 #include "core/base/text.h"
-#include "tools/regfast/service/port.h"
 
 #define SHELL "/bin/sh"
 
@@ -43,6 +42,10 @@ static int init_network(struct cli_checker *checker, const struct cli_options *o
     if (code < 0) {
         return rf_error_prefix(err, code, "check %s", RF_QUOTED(options->check));
     }
+    if (rf_cli_port_decides_host(&target.address, options->registration.addr)) {
+        rf_cli_port_limit_loopback(&port, options->registration.registries);
+        checker->candidates = port;
+    }
     rf_check_init(&checker->network, &target, &checker->settings);
     rf_check_set_addresses(&checker->network, port.addresses, port.count);
     checker->kind = CLI_CHECK_NETWORK;
@@ -67,6 +70,23 @@ int rf_cli_checker_init(struct cli_checker *checker, const struct cli_options *o
     checker->kind = CLI_CHECK_COMMAND;
     checker->command = options->check;
     return 0;
+}
+
+void rf_cli_checker_follow(struct cli_checker *checker, const char *addr)
+{
+    struct rf_address addresses[1 + RF_CHECK_ADDRESSES_MAX];
+    struct rf_host_port advertised;
+    if (checker->network.phase != RF_CHECK_IDLE ||
+        rf_host_port_parse(addr, 0, &advertised, NULL) < 0 || rf_host_is_any(advertised.host) ||
+        rf_host_port_resolve(&advertised, addresses, 1, NULL) < 0) {
+        return;
+    }
+    size_t count = 1;
+    for (size_t i = 0; checker->health.is_failing && i < checker->candidates.count; i++) {
+        addresses[count] = checker->candidates.addresses[i];
+        count += !rf_address_equal(&addresses[count], &addresses[0]);
+    }
+    rf_check_set_addresses(&checker->network, addresses, count);
 }
 
 void rf_cli_checker_stop(struct cli_checker *checker)

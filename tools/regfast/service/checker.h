@@ -8,6 +8,7 @@
 
 #include "net/outbound/check/check.h"
 #include "tools/regfast/program.h"
+#include "tools/regfast/service/port.h"
 #include "tools/regfast/service/process_tree.h"
 
 /* May be copied before its first step. */
@@ -18,6 +19,7 @@ struct cli_checker {
 
     enum { CLI_CHECK_NONE, CLI_CHECK_NETWORK, CLI_CHECK_COMMAND } kind;
     struct rf_check network;
+    struct cli_port candidates; /* for the address that the library chooses; none: it is given */
     const char *command;
     struct rf_check_settings settings;
     uint64_t started_ns; /* of the command's last attempt */
@@ -32,6 +34,12 @@ struct cli_checker {
  */
 RF_NODISCARD int rf_cli_checker_init(struct cli_checker *checker, const struct cli_options *options,
                                      const struct rf_host_port *service, struct rf_error *err);
+
+/*
+ * Aims a check that has `candidates` at the advertised `addr`. While it fails, it also tries the
+ * others: if the server has moved, the library finds it when the member becomes healthy.
+ */
+void rf_cli_checker_follow(struct cli_checker *checker, const char *addr);
 
 /* Aborts the current check and disables further ones. */
 void rf_cli_checker_stop(struct cli_checker *checker);

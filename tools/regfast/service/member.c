@@ -51,6 +51,15 @@ static int follow_join(struct cli_member *member, uint64_t now_ns, char error[RE
                                     "other members may own its keys");
     }
     int code = regfast_registration_wait(member->registration, 0, error, REGFAST_ERROR_SIZE);
+    if (code == -EADDRNOTAVAIL) {
+        if (!member->is_on_loopback) {
+            rf_cli_log(member->console, "%s", error);
+        }
+        member->is_on_loopback = true;
+        code = 0;
+    } else if (code == 0) {
+        member->is_on_loopback = false;
+    }
     const bool is_revoked = rf_is_refusal(code) && member->was_accepted;
     member->was_accepted |= code == 0 || code == -EEXIST;
     if (code < 0 && code != -ETIMEDOUT && code != -EEXIST && !is_revoked) {
@@ -79,11 +88,13 @@ static int follow_join(struct cli_member *member, uint64_t now_ns, char error[RE
 
 static int announce_health(struct cli_member *member, char error[REGFAST_ERROR_SIZE])
 {
-    const bool is_unhealthy = member->checker.health.is_failing;
+    const bool is_failing = member->checker.health.is_failing;
+    /* A command, or a check of another port, may pass although no client reaches the server. */
+    const bool is_unhealthy = is_failing || member->is_on_loopback;
     const enum rf_failure failure = rf_health_failure(&member->checker.health);
     if (!member->was_unhealthy || failure != member->failure) { /* others are not broadcast */
         member->failure = failure;
-        strcpy(member->output, member->checker.reason);
+        strcpy(member->output, is_failing ? member->checker.reason : "listens only on loopback");
     }
     int code = is_unhealthy
                    ? rf_registration_set_failure(member->registration, failure, member->output,
@@ -93,10 +104,10 @@ static int announce_health(struct cli_member *member, char error[REGFAST_ERROR_S
         return code == -ETIMEDOUT ? 0 : code; /* the next step retries */
     }
     member->was_unhealthy = is_unhealthy;
-    if (is_unhealthy) {
+    if (is_failing) {
         rf_cli_log(member->console, "unhealthy after %u failed checks: %s",
                    member->checker.settings.fall, member->checker.reason);
-    } else {
+    } else if (!is_unhealthy) {
         rf_cli_log(member->console, "healthy: the check passes");
     }
     return 0;
@@ -106,6 +117,10 @@ int rf_cli_member_step(struct cli_member *member, char error[REGFAST_ERROR_SIZE]
 {
     const uint64_t now_ns = rf_clock_ns();
     const struct rf_health *health = &member->checker.health;
+    if (member->registration != NULL && member->checker.candidates.count > 0) {
+        (void)regfast_registration_wait(member->registration, 0, NULL, 0); /* updates the address */
+        rf_cli_checker_follow(&member->checker, regfast_registration_addr(member->registration));
+    }
     rf_cli_checker_step(&member->checker, now_ns);
     member->deadline_ns = rf_earlier(member->checker.deadline_ns,
                                      now_ns + (member->has_joined ? RF_S : JOIN_POLL_MS * RF_MS));

@@ -26,8 +26,9 @@ struct cli_member {
     uint64_t deadline_ns; /* of the next step, unless the checker's descriptor is ready earlier */
     atomic_bool has_lost_lease; /* and that is not logged yet */
     bool has_joined;
-    bool was_accepted;  /* it has joined, or waited for its id */
-    bool was_unhealthy; /* the health last announced */
+    bool was_accepted;   /* it has joined, or waited for its id */
+    bool is_on_loopback; /* the server listens only there, unlike the cluster */
+    bool was_unhealthy;  /* the health last announced */
     enum rf_failure failure;
     char output[RF_CHECK_REASON_SIZE]; /* of the check that made it unhealthy */
     struct cli_reminder reminder;

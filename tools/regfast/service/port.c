@@ -6,7 +6,10 @@
 
 #include "core/base/clock.h"
 #include "core/base/entries.h"
+#include "core/base/text.h"
 #include "core/os/own_address.h"
+#include "core/os/server_address.h"
+#include "tools/regfast/program.h"
 
 enum { PROBE_MS = 250, REGISTRIES_MAX = 64 /* as in regfast.h */ };
 
@@ -58,6 +61,24 @@ int rf_cli_port_find(const struct rf_host_port *endpoint, const char *registries
     }
     *ret_port = port;
     return 0;
+}
+
+void rf_cli_port_limit_loopback(struct cli_port *port, const char *registries)
+{
+    char *first = rf_asprintf("%.*s", (int)strcspn(registries, ","), registries);
+    struct rf_host_port registry;
+    const int code = rf_host_port_parse(first, CLI_PORT_DEFAULT, &registry, NULL);
+    free(first);
+    if (!rf_entry_is_loopback(registries) || (code == 0 && rf_port_is_public(registry.port))) {
+        port->count -= 2;
+    }
+}
+
+bool rf_cli_port_decides_host(const struct rf_host_port *endpoint, const char *addr)
+{
+    struct rf_host_port given;
+    return rf_host_port_parse(addr, 0, &given, NULL) == 0 && rf_host_is_any(given.host) &&
+           rf_host_is_any(endpoint->host) && endpoint->port == given.port;
 }
 
 /* Makes one connection attempt, using a check whose clock does not advance. */

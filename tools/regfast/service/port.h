@@ -21,6 +21,15 @@ struct cli_port {
 RF_NODISCARD int rf_cli_port_find(const struct rf_host_port *endpoint, const char *registries,
                                   struct cli_port *ret_port, struct rf_error *err);
 
+/*
+ * Removes the loopback addresses of an empty host, unless the cluster is on loopback: the first of
+ * `registries` is given as such, and listens at no other address.
+ */
+void rf_cli_port_limit_loopback(struct cli_port *port, const char *registries);
+
+/* Whether a member with the address `addr` chooses its host by trying `endpoint`. */
+bool rf_cli_port_decides_host(const struct rf_host_port *endpoint, const char *addr);
+
 /* The first address that accepts a connection, or NULL. Waits up to 250 ms per address. */
 const struct rf_address *rf_cli_port_probe(const struct cli_port *port);
 

@@ -7,7 +7,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "core/base/entries.h"
 #include "core/base/text.h"
 #include "tools/regfast/service/drain.h"
 
@@ -94,12 +93,8 @@ int rf_cli_run_config_find_port(struct cli_run_config *config, struct rf_error *
     const struct regfast_register_options *registration = &config->options.registration;
     int code =
         rf_cli_port_find(&config->port.endpoint, registration->registries, &config->port, err);
-    const bool is_forwarded = config->options.port != 0 && registration->addr != config->addr;
-    if (code == 0 && rf_host_is_any(config->port.endpoint.host) && !is_forwarded) {
-        config->may_announce_loopback = rf_entry_is_loopback(registration->registries);
-        if (!config->may_announce_loopback) {
-            config->port.count -= 2; /* the loopback addresses */
-        }
+    if (code == 0 && rf_cli_port_decides_host(&config->port.endpoint, registration->addr)) {
+        rf_cli_port_limit_loopback(&config->port, registration->registries);
     }
     return code;
 }

@@ -15,7 +15,6 @@ struct cli_run_config {
     struct cli_options options; /* `arguments` is NULL-terminated */
     struct cli_checker checker; /* before its first step */
     struct cli_port port;       /* where the program must listen */
-    bool may_announce_loopback; /* if the program listens only there */
     int stop_signal;            /* -stop-signal; 0: not given */
     char id[HOST_NAME_MAX + sizeof("-65535")];
     char addr[sizeof(":65535")];

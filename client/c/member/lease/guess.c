@@ -88,7 +88,7 @@ bool rf_lease_guess_update(struct rf_lease_guess *guess, const struct rf_registr
 {
     choose_own(guess, registries);
     guess->own.port = guess->port;
-    const bool has_changed = rf_server_address_update(&guess->server, &guess->own);
+    const bool has_changed = rf_server_address_update(&guess->server, &guess->own, false);
     const uint64_t pause_ns =
         rf_backoff_ns(guess->updates_count++, UPDATE_MS_MIN * RF_MS, UPDATE_MS_MAX * RF_MS, NULL);
     const bool is_settled = guess->server.is_open && guess->updates_count > EARLY_UPDATES;

@@ -4,7 +4,8 @@
  *
  * The guess is the source address of a connection to a registry, and is kept while the host has it.
  * If that is a loopback address, but other hosts can reach the cluster, it is this host's address
- * toward the cluster. The member advertises its guess unless its server listens only elsewhere.
+ * toward the cluster. The member advertises its guess unless its server listens only at
+ * another address that the cluster can use.
  */
 #ifndef RF_CLIENT_C_MEMBER_LEASE_GUESS_H
 #define RF_CLIENT_C_MEMBER_LEASE_GUESS_H
@@ -28,7 +29,7 @@ struct rf_lease_guess {
 /* Notes the connection that is about to carry a request. */
 void rf_lease_guess_note(struct rf_lease_guess *guess, int fd);
 
-/* Returns whether `server.address` has changed. */
+/* Returns whether `server` has changed, as rf_server_address_update does. */
 bool rf_lease_guess_update(struct rf_lease_guess *guess, const struct rf_registries *registries,
                            uint64_t now_ns);
 

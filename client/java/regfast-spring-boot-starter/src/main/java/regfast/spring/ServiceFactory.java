@@ -143,6 +143,9 @@ final class ServiceFactory {
     }
 
     private String host(String bound) {
+        if (List.of("127.0.0.1", "localhost", "::1", "[::1]").contains(bound)) {
+            return ""; // The library advertises loopback only if the cluster is there too.
+        }
         boolean isAny = List.of("", "0.0.0.0", "::", "[::]").contains(bound);
         String host = isAny ? LocalHost.preferredAddress(environment).orElse("") : bound;
         return host.contains(":") && !host.startsWith("[") ? "[" + host + "]" : host;

@@ -126,7 +126,7 @@ public final class Lease {
     }
 
     /** Logs in the pool, because the logger belongs to the application. */
-    private void warn(String text) {
+    void warn(String text) {
         threads.callbacks().execute(() -> new MemberLog(service).log(WARNING, text));
     }
 

@@ -51,6 +51,7 @@ final class OwnAddress {
     private InetAddress preferred;
     private boolean isRouted; // the preferred address is known to lead to a registry
     private volatile InetAddress open; // at which the server has accepted a connection
+    private InetAddress loopback; // at which alone it was found, and which is not advertised
 
     OwnAddress(String given, Registries registries, Lease lease) {
         this.given = HostPort.parse(given).orElseThrow();
@@ -141,11 +142,28 @@ final class OwnAddress {
             return preferred;
         }
         List<InetAddress> candidates = new ArrayList<>(ownAddresses(List.of()));
-        candidates.addAll(preferred.isLoopbackAddress() ? 0 : candidates.size(), LOOPBACKS);
+        if (preferred.isLoopbackAddress()) { // other hosts would take these for their own
+            candidates.addAll(0, LOOPBACKS);
+        }
         candidates.add(0, preferred);
         known = firstListening(candidates, given.port(), known);
-        if (known != null) { // it may have begun to listen after a better address had refused
+        InetAddress local = null;
+        if (known == null && !preferred.isLoopbackAddress()) {
+            local = loopback != null ? loopback : firstListening(LOOPBACKS, given.port(), null);
+        }
+        boolean isNewOnLoopback = local != null && loopback == null;
+        if (known != null || isNewOnLoopback) {
+            // It may have begun to listen after a better address had refused.
             known = firstListening(candidates, given.port(), known);
+        }
+        loopback = known == null ? local : null;
+        if (known == null && isNewOnLoopback) {
+            lease.warn(
+                    "has a server that listens only on loopback, which other hosts cannot reach: let it listen at "
+                            + HostPort.of(preferred, given.port())
+                            + ", or set the member's address to "
+                            + HostPort.of(local, given.port())
+                            + " if all its clients are on this host");
         }
         open = known;
         return known != null ? known : preferred;
