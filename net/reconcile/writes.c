@@ -132,8 +132,15 @@ static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_e
 
 static int admit_first(void *context, const struct rf_member *member, struct rf_error *err)
 {
-    const struct rf_reconciler *reconciler = ((const struct rf_lease_writes *)context)->reconciler;
-    return rf_claims_admit_first(&reconciler->claims, reconciler->table, member, err);
+    const struct rf_lease_writes *writes = context;
+    if (published(writes)->freshness.is_unavailable) { /* the group may have gossiping members */
+        return rf_error_set(err, RF_EUNAVAILABLE,
+                            "group %s has no lease, and this registry has not joined the cluster "
+                            "yet; retry on another registry, or check -registries",
+                            RF_QUOTED(member->group));
+    }
+    return rf_claims_admit_first(&writes->reconciler->claims, writes->reconciler->table, member,
+                                 err);
 }
 
 static bool has_peers(const struct rf_lease_writes *writes)

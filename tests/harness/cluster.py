@@ -155,12 +155,14 @@ class Registry(Process):
         return self.request("PUT", path, {"addr": addr, "ttl": ttl, **fields}, headers)
 
     def put(self, group, name, addr=MEMBER_ADDR, **fields):
-        """As `try_put`, but repeats an unconfirmed write (status 202), and then requires the status 200."""
+        """As `try_put`, but repeats an unconfirmed write, or one before the registry has joined, and requires the status 200."""
         __tracebackhide__ = True
-        reply = until(
-            lambda: (reply := self.try_put(group, name, addr, **fields)).status != 202 and reply,
-            f"{self.id} confirms or refuses the write of {name}",
-        )
+
+        def settled():
+            reply = self.try_put(group, name, addr, **fields)
+            return reply.status != 202 and b"has not joined" not in reply.body and reply
+
+        reply = until(settled, f"{self.id} confirms or refuses the write of {name}")
         assert reply.status == 200, reply.body
 
     def hold(self, group, name, status=200, **fields):

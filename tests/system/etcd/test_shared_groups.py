@@ -156,3 +156,24 @@ def test_a_lease_that_etcd_has_lost_is_renewed_beside_a_gossiping_member(cluster
     etcd.ctl("del", "--prefix", "regfast/")
     registry.put("web", "a", A, instance=1)
     await_token(registry, "a")
+
+
+def test_a_restart_lets_no_first_lease_in(cluster, etcd):
+    registry = start(cluster, etcd, "etcd", "-data-dir", cluster.dir / "data")
+    service = registry.service("web", "gossiping", A)
+    registry.stop()
+    with service.paused():
+        assert_refused(registry.again(), "gossiping")
+
+
+def test_a_registry_that_has_not_joined_takes_no_first_lease(cluster, etcd):
+    """It cannot know the gossiping members yet, and a refused client keeps trying."""
+    first = start(cluster, etcd, "etcd")
+    first.service("web", "gossiping", A)
+    first.put("shop", "a")
+    with first.paused():
+        second = start(cluster, etcd, "etcd", "-registries", first.gossip)
+        assert second.try_put("shop", "b").status == 200
+        reply = second.try_put("web", "leased", C)
+        assert reply.status == 503 and b"has not joined" in reply.body
+    assert_refused(second, "gossiping")

@@ -360,6 +360,27 @@ static void an_exclusive_member_displaces_the_import_after_any_history(void **st
     check_any_history(false, true);
 }
 
+static void a_shared_group_is_complete_after_a_failed_allocation(void **state)
+{
+    (void)state;
+    imported_addr = "10.0.0.2:80";
+    gossip_meta = NULL;
+    for (size_t count = 1; count < 40; count++) {
+        gossip_member.id = NULL;
+        gossip(RF_SOURCE_UPSERT, 1);
+        assert_true(put(IMPORT, true, 6, 0) > 0);
+        assert_group(publish(), RF_MEMBER_GOSSIP, 1, 0);
+        report(IMPORT, HEALTHY);
+        failing_alloc_in = count;
+        take_events();
+        (void)rf_reconciler_prepare_commit(reconciler);
+        failing_alloc_in = 0;
+        assert_int_equal(publish()->members_count, 2);
+        gossip(RF_SOURCE_REMOVE, 1);
+        assert_group(publish(), RF_MEMBER_ETCD_IMPORT, 1U << IMPORT, 0);
+    }
+}
+
 static void departed_members_keep_nobody_out(void **state)
 {
     (void)state;
@@ -746,6 +767,7 @@ int main(void)
         TEST(a_member_without_keys_displaces_no_other_source_after_any_history),
         TEST(an_imported_duplicate_is_hidden_after_any_history),
         TEST(an_exclusive_member_displaces_the_import_after_any_history),
+        TEST(a_shared_group_is_complete_after_a_failed_allocation),
         TEST(departed_members_keep_nobody_out),
         TEST(a_token_never_comes_with_part_of_its_members),
         TEST(a_token_never_comes_with_part_of_a_difference),
