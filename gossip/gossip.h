@@ -126,6 +126,11 @@ struct rf_gossip_config {
      * gossip thread; it must not block. NULL: such connections are rejected. */
     void (*on_peer_stream)(void *context, int fd);
     void *on_peer_stream_context;
+    /* Optional, for a registry whose operator chose no placement. If its cluster has another one,
+     * the node shuts down instead of joining, and sets `refusal` in its status. It joins anyway if
+     * this function returns true by then. Called on the gossip thread. */
+    bool (*is_established)(void *context);
+    void *is_established_context;
 };
 
 /*
@@ -457,7 +462,7 @@ struct rf_gossip_status {
     size_t alive_count;                  /* alive or leaving, including this node */
     uint64_t join_tries_count;           /* attempts through seeds and previous nodes */
     char join_error[RF_ERROR_TEXT_SIZE]; /* reason of the last failed attempt, or empty */
-    struct rf_error refusal;             /* see `checks_weight`; code 0: none */
+    struct rf_error refusal; /* see `checks_weight` and `is_established`; code 0: none */
 };
 
 /* Errors: -ETIMEDOUT, -ENOMEM. Threads: any. Waits for the gossip thread. */

@@ -328,6 +328,11 @@ static bool count_list(const struct rf_gossip *gossip, struct rf_slice list,
     return has_others;
 }
 
+bool rf_driver_lists_others(const struct rf_gossip *gossip, struct rf_slice list)
+{
+    return count_list(gossip, list, &(struct rf_weight_stats){0});
+}
+
 int rf_driver_settle_weight(struct rf_gossip *gossip, uint64_t now_ns,
                             const struct rf_stream_message *message, struct rf_error *err)
 {

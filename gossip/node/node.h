@@ -91,6 +91,15 @@ struct rf_key_job {
 
 enum { RF_KEY_JOBS_MAX = RF_SERF_KEY_REQUESTS_MAX + 4 /* plus a few reloads */ };
 
+/* See placement_check.c. Zeroed: nothing is checked. */
+struct rf_placement_check {
+    bool (*is_established)(void *context);
+    void *context;
+    bool is_pending; /* no list of other nodes has arrived yet */
+    uint64_t started_ns;
+    uint64_t seeds_end_ns; /* until then, the replies of further seeds are judged too */
+};
+
 struct rf_gossip {
     struct rf_gossip_counters counters; /* written by the gossip thread */
 
@@ -106,6 +115,8 @@ struct rf_gossip {
     rf_server_callback *on_server;                               /* optional */
     struct rf_server_address server; /* what `on_server` was last given */
     void *on_state_context;
+    void (*on_peer_stream)(void *context, int fd); /* optional */
+    void *on_peer_stream_context;
     pthread_t thread;
     bool has_thread;                 /* `thread` was started, and must be joined */
     struct rf_fork_guard fork_guard; /* closes `sockets` and `streams` in a forked child */
@@ -166,7 +177,8 @@ struct rf_gossip {
     struct rf_driver_snapshot snapshot;
 
     /* This node's state. */
-    struct rf_error refusal; /* why the node has lost its name or its weight was rejected, if so */
+    struct rf_error refusal; /* why its name was lost, or its weight or placement rejected, if so */
+    struct rf_placement_check placement_check;
     struct rf_gossip_health health; /* the service's health, as the tags publish it */
     bool
         has_new_registry; /* one has joined or changed since the tag `replicas` was last reviewed */
@@ -256,7 +268,21 @@ void rf_driver_call_answer(struct rf_call *call);
 /* Returns the node's present state. Threads: the gossip thread. */
 enum rf_gossip_state rf_driver_state(const struct rf_gossip *gossip);
 
+/* ---- placement_check.c; gossip thread only ---- */
+
+/* Call with each stream result before the state machine gets it.
+ * Errors: -EPERM the node must leave, and must not merge this list. `refusal` has the reason. */
+RF_NODISCARD int rf_driver_check_placement(struct rf_gossip *gossip, uint64_t now_ns,
+                                           const struct rf_stream_result *result);
+
+/* Unhides a registry that cannot expect a member list from its seeds. `is_contacted`: a packet or
+ * a peer stream has just arrived. */
+void rf_driver_show_if_due(struct rf_gossip *gossip, uint64_t now_ns, bool is_contacted);
+
 /* ---- member.c; gossip thread only ---- */
+
+/* Whether the nodes of a push/pull include one other than this node. */
+bool rf_driver_lists_others(const struct rf_gossip *gossip, struct rf_slice list);
 
 /*
  * Call with each stream message before the state machine gets it. The first member list determines

@@ -137,6 +137,18 @@ static int advertised_set(struct rf_gossip *gossip, const struct rf_gossip_confi
 
 /* ---- startup and shutdown ---- */
 
+/* A peer stream would count a registry toward the cluster's size that may yet be refused. */
+static void accept_peer_stream(void *context, int fd)
+{
+    struct rf_gossip *gossip = context;
+    rf_driver_show_if_due(gossip, rf_clock_boot_ns(), true);
+    if (rf_serf_is_hidden(gossip->serf) || gossip->refusal.code < 0) {
+        (void)close(fd);
+        return;
+    }
+    gossip->on_peer_stream(gossip->on_peer_stream_context, fd);
+}
+
 static int serf_start(struct rf_gossip *gossip, const struct rf_gossip_config *config,
                       const uint8_t *meta, size_t meta_size, const struct rf_snapshot *restore,
                       struct rf_error *err)
@@ -156,7 +168,7 @@ static int serf_start(struct rf_gossip *gossip, const struct rf_gossip_config *c
     serf_config.swim.wall_ns = rf_clock_wall_ns();
     serf_config.is_encrypted = rf_keyring_count(gossip->keyring) > 0;
     serf_config.waits_for_name = config->waits_for_name;
-    serf_config.starts_hidden = config->checks_weight;
+    serf_config.starts_hidden = config->checks_weight || config->is_established != NULL;
     serf_config.restore = restore;
     code = rf_serf_new(&serf_config, rf_random_seed(), now_ns, &gossip->serf, err);
     if (code < 0) {
@@ -172,8 +184,8 @@ static int serf_start(struct rf_gossip *gossip, const struct rf_gossip_config *c
         .counters = &gossip->counters,
         .replay = &gossip->streams_replay,
         .timeout_ns = serf_config.swim.tcp_timeout_ns,
-        .on_peer_stream = config->on_peer_stream,
-        .on_peer_stream_context = config->on_peer_stream_context,
+        .on_peer_stream = config->on_peer_stream != NULL ? accept_peer_stream : NULL,
+        .on_peer_stream_context = gossip,
         .peer_byte = RF_GOSSIP_PEER_STREAM_BYTE,
     };
     code = rf_streams_new(&streams_config, &gossip->streams, err);
@@ -254,10 +266,17 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
     gossip->log = config->log;
     gossip->has_consumer = config->has_consumer;
     gossip->checks_weight = config->checks_weight;
+    gossip->placement_check =
+        (struct rf_placement_check){.is_established = config->is_established,
+                                    .context = config->is_established_context,
+                                    .is_pending = config->is_established != NULL,
+                                    .started_ns = rf_clock_boot_ns()};
     gossip->locks_keys = config->locks_keys;
     atomic_init(&gossip->encryption_wanted, config->encryption);
     gossip->starts_draining = config->starts_draining;
     gossip->widens_bind = config->widens_bind;
+    gossip->on_peer_stream = config->on_peer_stream;
+    gossip->on_peer_stream_context = config->on_peer_stream_context;
     gossip->on_state = config->on_state;
     gossip->on_server = config->on_server;
     gossip->on_state_context = config->on_state_context;

@@ -407,6 +407,7 @@ static void packet_handle(struct rf_gossip *gossip, uint64_t now_ns,
     struct rf_gossip_counters *counters = &gossip->counters;
     rf_counter_add(&counters->packets_received, 1);
     rf_counter_add(&counters->packet_bytes_received, size);
+    rf_driver_show_if_due(gossip, now_ns, true);
     if (rf_serf_is_hidden(gossip->serf)) {
         return; /* it is meant for a previous process at this address */
     }
@@ -505,6 +506,19 @@ static void tcp_ready(struct rf_gossip *gossip, uint64_t now_ns)
     }
 }
 
+/* Drops a member list, and has the main loop leave the cluster. */
+static void refuse_list(struct rf_gossip *gossip, uint64_t now_ns,
+                        const struct rf_stream_result *result)
+{
+    if (result->type == RF_STREAM_RESULT_DONE) {
+        rf_serf_exchange_done(gossip->serf, now_ns, result->exchange_id, -EPERM,
+                              "its cluster has another placement", NULL);
+    }
+    rf_streams_close(gossip->streams, result->slot);
+    atomic_store(&gossip->leave_wanted, true);
+    outputs_do(gossip, now_ns);
+}
+
 static void stream_result(struct rf_gossip *gossip, uint64_t now_ns,
                           const struct rf_stream_result *result)
 {
@@ -522,6 +536,10 @@ static void stream_result(struct rf_gossip *gossip, uint64_t now_ns,
     }
     if (gossip->widens_bind && lists_node(gossip, result->message, gossips_beyond_loopback)) {
         widen_bind(gossip, now_ns);
+    }
+    if (rf_driver_check_placement(gossip, now_ns, result) < 0) {
+        refuse_list(gossip, now_ns, result);
+        return;
     }
     if (result->message != NULL &&
         rf_driver_settle_weight(gossip, now_ns, result->message, &gossip->refusal) < 0) {
@@ -669,6 +687,7 @@ static void time_passed(struct rf_gossip *gossip)
         poll_advertise(gossip, now_ns);
         rf_driver_review_weight(gossip, now_ns);
         rf_joiner_tick(&gossip->joiner, now_ns);
+        rf_driver_show_if_due(gossip, now_ns, false);
         outputs_do(gossip, now_ns);
     }
 }

@@ -214,6 +214,10 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
     default_addresses(config);
     set_addr(config);
     set_admin(config);
+    config->is_placement_given = config->placement != NULL;
+    if (!config->is_placement_given) {
+        config->placement = "v2";
+    }
     config->server.cpu_quota = rf_cpu_quota();
     if ((ret = check_ports(config, err)) < 0 ||
         (ret = rf_placement_spec_parse(config->placement, &config->spec, err)) < 0 ||
@@ -313,6 +317,9 @@ static const char *derived_default(const struct rf_registry_config *config,
     }
     if (option->text == &rf_registry_values->gossip.bind) {
         return config->gossip.bind;
+    }
+    if (option->text == &rf_registry_values->placement) {
+        return config->placement;
     }
     if (option->text == &rf_registry_values->busy_poll) {
         return config->busy_poll;

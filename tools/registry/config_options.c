@@ -194,10 +194,10 @@ static const struct rf_option table[] = {
     {.name = "placement",
      .value_name = "PLACEMENT",
      .help = "Placement for members that do not specify one: v2, crc32 (the Go registry's), nginx, "
-             "ketama, ring_hash or haproxy. Must be the same on all registries.",
+             "ketama, ring_hash or haproxy. Must be the same on all registries. Default: v2, but a "
+             "new registry exits if the cluster that it joins has another one.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_KEYS,
-     .default_value = "v2",
      .text = &values.placement},
     {.name = "dns",
      .value_name = "HOST:PORT",
@@ -562,6 +562,6 @@ void rf_registry_config_print_help_all(FILE *stream)
           "second signal exits immediately. SIGHUP: reload -config, the certificate, the\n"
           "tokens and the keyring.\n\n"
           "Exit codes: 0 stopped; 1 failed to start, or lost a name conflict;\n"
-          "2 usage error.\n",
+          "2 usage error, or the cluster needs -placement.\n",
           stream);
 }

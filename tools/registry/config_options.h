@@ -50,6 +50,7 @@ struct rf_registry_config {
     const char *data_dir;     /* NULL: no persistence */
     const char *admin;        /* path of the admin socket; NULL: none */
     const char *placement;
+    bool is_placement_given;
     struct rf_placement_spec spec; /* parsed from `placement` */
     uint64_t rings_size_max;       /* bytes */
     enum rf_log_level log_level;

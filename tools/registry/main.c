@@ -23,6 +23,7 @@
 #include "tools/common/standard_fds.h"
 #include "tools/registry/exposure.h"
 #include "tools/registry/metrics.h"
+#include "tools/registry/placement.h"
 #include "tools/registry/registry.h"
 
 enum {
@@ -378,7 +379,8 @@ static bool has_lost_name(const struct rf_registry *registry)
     return rf_gossip_get_status(registry->gossip, &status) == 0 && status.name_lost;
 }
 
-static void poll_threads(struct rf_registry *registry)
+/* Errors: those of rf_registry_placement_poll. */
+static int poll_threads(struct rf_registry *registry, struct rf_error *err)
 {
     struct rf_gossip_status status;
     const bool gossip_answers = rf_gossip_get_status(registry->gossip, &status) == 0;
@@ -393,6 +395,7 @@ static void poll_threads(struct rf_registry *registry)
         };
         rf_watchdog_tick(&registry->watchdog, threads, sizeof(threads) / sizeof(threads[0]));
     }
+    return gossip_answers ? rf_registry_placement_poll(registry, &status, err) : 0;
 }
 
 /* Returns the exit status. */
@@ -432,7 +435,12 @@ static int wait_for_end(struct rf_registry *registry, const sigset_t *signals)
         if (signal_number == SIGHUP) {
             reload(registry);
         }
-        poll_threads(registry);
+        struct rf_error err;
+        if (poll_threads(registry, &err) < 0) {
+            rf_log(&registry->log, RF_LOG_ERROR,
+                   "stopping reason=\"the cluster has another placement\" text=\"%s\"", err.text);
+            return EXIT_USAGE;
+        }
         rf_collect_heap(); /* a worker frees the tokens that this thread has loaded */
     }
 }
@@ -500,12 +508,14 @@ static int run(struct rf_registry *registry)
                (unsigned long long)wanted_limit, strerror(-limit_code));
     }
     rf_process_metrics_sample(&registry->process_metrics);
-    if (rf_registry_start(registry, &err) < 0 || rf_registry_begin_serving(registry, &err) < 0) {
+    const bool has_started = rf_registry_start(registry, &err) == 0;
+    const bool is_refused = has_started && rf_registry_placement_await(registry, &err) < 0;
+    if (!has_started || is_refused || rf_registry_begin_serving(registry, &err) < 0) {
         char text[sizeof(err.text) + 16];
         (void)snprintf(text, sizeof(text), "%sregistry: %s",
                        rf_async_log_priority(STDERR_FILENO, RF_LOG_ERROR), err.text);
         rf_async_log_put(registry->async_log, text);
-        return EXIT_START;
+        return is_refused ? EXIT_USAGE : EXIT_START;
     }
     log_started(registry);
     notify_ready(registry);
@@ -519,7 +529,7 @@ static int run(struct rf_registry *registry)
         (void)rf_async_log_flush(registry->async_log, LOG_TIMEOUT_MS);
         _exit(EXIT_THREAD);
     }
-    leave(registry, code == EXIT_SUCCESS);
+    leave(registry, code == EXIT_SUCCESS || code == EXIT_USAGE);
     return code;
 }
 

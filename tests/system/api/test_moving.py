@@ -99,7 +99,7 @@ def test_registries_announce_their_placement_and_warn_once_of_another(cluster, o
             "peer-version": "3",
         }
     ]
-    other = cluster.registry(join=ours, name="other")
+    other = cluster.registry("-placement", "v2", join=ours, name="other")
     until(lambda: len(warnings(other)) >= 2 and warnings(ours), "both warn")
     other.stop()  # "leaving" is a second announcement
     text = 'text="clients get different owners for the same key:'

@@ -189,7 +189,7 @@ def size(registry):
 @pytest.mark.parametrize("tags", [(), GO_REGISTRY], ids=["agent", "go"])
 def test_a_serf_agent_as_seed_does_not_count(cluster, tags):
     bind = f"{cluster.ip}:7946"
-    registry = cluster.registry("-allow-leases", "-registries", bind)
+    registry = cluster.registry("-allow-leases", "-registries", bind, "-placement", "crc32")
     assert put(registry, "a") == 202
     cluster.serf("agent", "-bind", bind, *tags)
     until(lambda: size(registry) == 1 and state(registry, "registry-group") == "current")

@@ -123,7 +123,7 @@ def test_the_list_follows_the_cluster_and_has_no_go_registry(cluster):
     connection = cluster.enter(first.connect())
     connection.sendall(b"\xabRFB\1\0\0\0" + struct.pack("<IB3xI", 0, REGISTRIES, 7))
     assert read_frame(connection) == (REGISTRIES, 7, f"{first.addr}\n".encode())
-    second = start(cluster, join=first)
+    second = start(cluster, "-allow-leases", "-placement", "v2", join=first)
     until(lambda: read_frame(connection)[2].decode().split() == [first.addr, second.addr])
     second.stop()
     until(lambda: read_frame(connection)[2].decode().split() == [first.addr])

@@ -133,6 +133,7 @@ def test_a_recorded_stream_is_rejected_also_after_a_restart(cluster):
     replay(registries[1])
     registries[1].kill()
     restarted = registries[1].again()
+    restarted.wait_for("join_failed")  # it closes peer streams while its seed may still reply
     replay(restarted)
     assert not restarted.members("web")
 
