@@ -118,7 +118,7 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 
 *-placement* PLACEMENT
 	Placement for members that do not specify one: v2, crc32 (the Go registry's), nginx, ketama, ring\_hash or haproxy. Must
-	be the same on all registries. Default: v2.
+	be the same on all registries. Default: v2, but a new registry exits if the cluster that it joins has another one.
 
 ## Clients
 
@@ -340,7 +340,7 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	It failed to start, got a second signal, or lost a name conflict with another node.
 
 *2*
-	Usage or configuration error.
+	Usage or configuration error, or the cluster has another placement and -placement is not given.
 
 # SEE ALSO
 
