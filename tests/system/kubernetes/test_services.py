@@ -185,7 +185,8 @@ def test_the_pods_of_a_service_that_becomes_an_external_name_lose_their_keys(clu
     plane.kubectl("label service moved regfast/group-")
     registry.wait_for("object_skipped .*default/moved-[a-z0-9]+: its Service is gone, or lacks the label")
     assert not registry.alive("moved.default")
-    plane.kubectl("delete service,endpointslice -l kubernetes.io/service-name=moved")
+    plane.kubectl("delete service moved")
+    plane.kubectl("delete endpointslice --ignore-not-found -l kubernetes.io/service-name=moved")
 
 
 def test_a_missing_permission_for_services_is_named(cluster, plane):
