@@ -23,7 +23,6 @@
 #include "tools/common/standard_fds.h"
 #include "tools/registry/exposure.h"
 #include "tools/registry/metrics.h"
-#include "tools/registry/placement.h"
 #include "tools/registry/registry.h"
 
 enum {
@@ -395,7 +394,7 @@ static int poll_threads(struct rf_registry *registry, struct rf_error *err)
         };
         rf_watchdog_tick(&registry->watchdog, threads, sizeof(threads) / sizeof(threads[0]));
     }
-    return gossip_answers ? rf_registry_placement_poll(registry, &status, err) : 0;
+    return gossip_answers ? rf_registry_placement_poll(&registry->placement, &status, err) : 0;
 }
 
 /* Returns the exit status. */
@@ -509,7 +508,8 @@ static int run(struct rf_registry *registry)
     }
     rf_process_metrics_sample(&registry->process_metrics);
     const bool has_started = rf_registry_start(registry, &err) == 0;
-    const bool is_refused = has_started && rf_registry_placement_await(registry, &err) < 0;
+    const bool is_refused = has_started && rf_registry_placement_await(&registry->placement,
+                                                                       registry->gossip, &err) < 0;
     if (!has_started || is_refused || rf_registry_begin_serving(registry, &err) < 0) {
         char text[sizeof(err.text) + 16];
         (void)snprintf(text, sizeof(text), "%sregistry: %s",

@@ -8,18 +8,31 @@
 #ifndef RF_TOOLS_REGISTRY_PLACEMENT_H
 #define RF_TOOLS_REGISTRY_PLACEMENT_H
 
-#include "tools/registry/registry.h"
+#include <stdatomic.h>
 
-/* Turns on the check in `gossip` if this registry needs it. Call it after the leases are loaded. */
-void rf_registry_placement_prepare(struct rf_registry *registry, struct rf_gossip_config *gossip);
+#include "net/source/lease/source.h"
+#include "tools/registry/config.h"
+
+/* The caller sets the first two fields, which are borrowed, and zeroes the last. */
+struct rf_registry_placement {
+    int data_dir_fd; /* -1: there is none */
+    struct rf_lease_source *leases;
+    atomic_bool had_other; /* the last run had another placement, and this one has not joined yet */
+};
+
+/* Turns on the check in `gossip` if this registry needs it. */
+void rf_registry_placement_prepare(struct rf_registry_placement *placement,
+                                   const struct rf_registry_config *config,
+                                   struct rf_gossip_config *gossip);
 
 /* Call it with each status of gossip. Errors: -EPERM the cluster has another placement. */
-RF_NODISCARD int rf_registry_placement_poll(struct rf_registry *registry,
+RF_NODISCARD int rf_registry_placement_poll(struct rf_registry_placement *placement,
                                             const struct rf_gossip_status *status,
                                             struct rf_error *err);
 
 /* Waits briefly for the check if the registry would otherwise answer from members that it saved
  * under another placement. Errors: as above. */
-RF_NODISCARD int rf_registry_placement_await(struct rf_registry *registry, struct rf_error *err);
+RF_NODISCARD int rf_registry_placement_await(struct rf_registry_placement *placement,
+                                             struct rf_gossip *gossip, struct rf_error *err);
 
 #endif

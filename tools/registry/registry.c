@@ -14,7 +14,6 @@
 #include "net/lease/host_prober.h"
 #include "net/peer/frame.h"
 #include "net/transport/tcp.h"
-#include "tools/registry/placement.h"
 
 enum {
     /* During a restart new clients wait for this and the hand-over; a libregfast call allows 3 s.
@@ -209,7 +208,9 @@ static int start_gossip(struct rf_registry *registry, struct rf_error *err)
     gossip_config.has_consumer = true;
     gossip_config.on_peer_stream = rf_lease_source_accept;
     gossip_config.on_peer_stream_context = registry->leases;
-    rf_registry_placement_prepare(registry, &gossip_config);
+    registry->placement.data_dir_fd = registry->data_dir.fd;
+    registry->placement.leases = registry->leases;
+    rf_registry_placement_prepare(&registry->placement, config, &gossip_config);
     int ret = rf_gossip_start(&gossip_config, &registry->gossip, err);
     if (ret == -EXDEV) { /* a seed is on another host */
         return rf_config_sources_locate(&config->sources, ret, err);

@@ -18,6 +18,7 @@
 #include "tools/registry/certificate.h"
 #include "tools/registry/config.h"
 #include "tools/registry/health.h"
+#include "tools/registry/placement.h"
 #include "tools/registry/process_metrics.h"
 #include "tools/registry/systemd/store.h"
 #include "tools/registry/systemd/watchdog.h"
@@ -46,7 +47,7 @@ struct rf_registry {
     struct rf_dns_sockets dns_sockets; /* with -dns: open until the process ends */
     struct rf_dns_server *dns;
     struct rf_gossip *gossip;
-    atomic_bool had_other_placement; /* see placement.c */
+    struct rf_registry_placement placement;
     struct rf_gossip_source gossip_source;
     struct rf_lease_writes *writes; /* belongs to `reconciler` */
     struct rf_lease_source *leases;
