@@ -285,7 +285,7 @@ enum rf_gossip_event_kind {
     /* Another node won a conflict over this node's name, by vote or by age. The sockets are closed;
      * the program should report this and exit. */
     RF_GOSSIP_EVENT_NAME_LOST,
-    /* `isolated_ns`, `seed_registries_count` or `has_exchanged` changed */
+    /* `isolated_ns`, `seed_registries_count`, `has_exchanged` or `verified` changed */
     RF_GOSSIP_EVENT_ISOLATION,
     /*
      * The initial member list is complete: all members learned while joining precede this event.
@@ -308,6 +308,7 @@ struct rf_gossip_event {
      * than localhost counts as 8. */
     uint32_t seed_registries_count;
     bool has_exchanged; /* a push/pull with another node has completed, in either direction */
+    struct rf_gossip_verified verified;
 };
 
 /* Returns a descriptor that polls readable while rf_gossip_event_next may return an event, or -1

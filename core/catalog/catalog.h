@@ -117,6 +117,7 @@ struct rf_group {
     bool is_overdue;
 
     bool has_leases;  /* a member, in any state, has the source RF_MEMBER_LEASE */
+    bool has_gossip;  /* the same for RF_MEMBER_GOSSIP; false in the group of the registries */
     bool has_imports; /* this group of gossip and leases also lists imported members */
 
     /* The external rf_member_source that the group belongs to. 0, which equals RF_MEMBER_GOSSIP,
@@ -351,6 +352,7 @@ static inline enum rf_cluster_state rf_catalog_source_state(const struct rf_cata
     }
     if (!rf_source_is_external(group->source)) {
         if (RF_UNLIKELY(group->has_kept || (freshness->awaits_hold && group->has_leases) ||
+                        (freshness->awaits_gossip && group->has_gossip) ||
                         rf_catalog_has_stale_imports(catalog, group))) {
             return RF_CLUSTER_STALE;
         }

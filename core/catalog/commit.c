@@ -109,6 +109,7 @@ static void count_member(struct rf_group_block *block, struct rf_wait_counts *wa
     group->loads_count += member->load != 0 ? sign : 0;
     group->kept_count += member->is_kept ? sign : 0;
     block->leases_count += member->source == RF_MEMBER_LEASE ? sign : 0;
+    block->gossiping_count += member->source == RF_MEMBER_GOSSIP ? sign : 0;
     block->in_panic_count += member->in_panic ? sign : 0;
     if (rf_member_state_is_running(member->state)) {
         group->unhealthy_count += member->is_unhealthy ? sign : 0;
@@ -290,6 +291,7 @@ static bool fill_block(const struct rf_member_table *table, struct rf_member_tab
     next->resumed_wait_s = waits->counts[RF_WAIT_S_MIN] > 0 ? RF_WAIT_S_MIN : 0;
     next->has_kept = next->kept_count > 0;
     next->has_leases = block->leases_count > 0;
+    next->has_gossip = block->gossiping_count > 0 && strcmp(next->name, RF_REGISTRY_GROUP) != 0;
     next->is_panic = block->in_panic_count > 0;
     next->omitted_count = group->totals.members_count - next->members_count;
     next->fencing_token = next->omitted_count == 0 ? group->origin.fencing_token : 0;

@@ -46,15 +46,15 @@ struct rf_freshness {
      * and is connected to no peer. */
     bool is_unavailable;
 
-    /* A group that the catalog lacks may have leases that were not renewed here yet. The flag is
-     * true while `is_warming_up` is true, provided that this registry allows leases or a peer has
-     * reported that leases are allowed. A group can be missing for other reasons too, so call
-     * rf_freshness_may_lack before answering that it does not exist. */
-    bool may_lack_groups;
+    /* Since its start, a pause or a partition, this registry has not verified its gossiping members
+     * (gossip/swim/verify.c). An unknown group may exist, and groups that have rf_group.has_gossip
+     * are stale. */
+    bool awaits_gossip;
 
     /* The registry has started recently, so members of any source may not have come back yet. This
-     * lasts 30 s, or less if a peer's warm-up ends earlier. An empty data directory does not
-     * shorten it, because this registry may replace one whose members still run. */
+     * lasts for 30 s with a majority or alone, or less if a peer's warm-up ends earlier. An empty
+     * data directory does not shorten it, because this registry may replace one whose members
+     * still run. */
     bool is_warming_up;
 
     bool has_unpublished; /* memory ran out for a new group, which the catalog therefore lacks */
@@ -132,8 +132,8 @@ bool rf_freshness_is_away(const struct rf_freshness *freshness, enum rf_member_s
 static inline bool rf_freshness_may_lack(const struct rf_freshness *freshness,
                                          struct rf_slice group)
 {
-    bool may_exist =
-        freshness->may_lack_groups || freshness->awaits_hold || freshness->has_unpublished;
+    bool may_exist = freshness->is_warming_up || freshness->awaits_gossip ||
+                     freshness->awaits_hold || freshness->has_unpublished;
     for (int i = RF_FIRST_EXTERNAL_SOURCE; i < RF_MEMBER_SOURCES_COUNT; i++) {
         may_exist |= rf_freshness_is_away(freshness, i, group);
     }
@@ -160,7 +160,7 @@ static inline struct rf_freshness rf_freshness_worst(struct rf_freshness a, stru
                                  .alone_s = alone_s > current_s ? alone_s : 0,
                                  .resumed_waits = a.resumed_waits & b.resumed_waits,
                                  .is_unavailable = a.is_unavailable || b.is_unavailable,
-                                 .may_lack_groups = a.may_lack_groups || b.may_lack_groups,
+                                 .awaits_gossip = a.awaits_gossip || b.awaits_gossip,
                                  .is_warming_up = a.is_warming_up || b.is_warming_up,
                                  .has_unpublished = a.has_unpublished || b.has_unpublished,
                                  .awaits_hold = a.awaits_hold || b.awaits_hold};
@@ -177,7 +177,7 @@ static inline struct rf_freshness rf_freshness_worst(struct rf_freshness a, stru
 static inline bool rf_freshness_is_equal(struct rf_freshness a, struct rf_freshness b)
 {
     return a.current_s == b.current_s && a.alone_s == b.alone_s &&
-           a.is_unavailable == b.is_unavailable && a.may_lack_groups == b.may_lack_groups &&
+           a.is_unavailable == b.is_unavailable && a.awaits_gossip == b.awaits_gossip &&
            a.is_warming_up == b.is_warming_up && a.awaits_hold == b.awaits_hold &&
            a.has_unpublished == b.has_unpublished && a.resumed_waits == b.resumed_waits &&
            memcmp(a.stale_namespaces, b.stale_namespaces, sizeof(a.stale_namespaces)) == 0 &&

@@ -89,6 +89,7 @@ struct rf_group_block {
     size_t in_panic_count;   /* members that have `in_panic` */
     size_t exceptions_count; /* members in the ring that have disabled points or pins */
     size_t leases_count;     /* members with the source RF_MEMBER_LEASE */
+    size_t gossiping_count;  /* and with RF_MEMBER_GOSSIP */
     bool omits_owners;       /* see rf_member_table_omit_encoded_owners */
     size_t refs;
 };

@@ -209,6 +209,12 @@ static void reset_waits(struct rf_leases *leases)
     leases->holds.was_away = true;
 }
 
+static void begin_absence(struct rf_leases *leases)
+{
+    leases->absences_count++;
+    reset_waits(leases);
+}
+
 /* Whether a peer has been unable to deliver its data for 3 s. On a path that loses large packets,
  * each new stream still delivers a heartbeat before it stalls. */
 static bool is_stalled(const struct rf_leases *leases, const struct rf_lease_table *peer)
@@ -263,7 +269,7 @@ static void update_majority(struct rf_leases *leases)
     }
     const bool has_majority = 2 * count > size && has_joined && !is_isolated;
     if (!has_majority && leases->has_majority) {
-        reset_waits(leases);
+        begin_absence(leases);
     }
     if (has_majority && !leases->had_majority && size == 1) {
         leases->has_skipped_wait = !leases->has_snapshot;
@@ -463,7 +469,7 @@ void rf_leases_tick(struct rf_leases *leases, struct rf_lease_time time)
     const uint64_t elapsed_ns = time.now_ns - leases->time.now_ns;
     leases->time = time;
     if (elapsed_ns >= RF_LEASES_SILENCE_NS) { /* this process was paused */
-        reset_waits(leases);
+        begin_absence(leases);
     } else {
         leases->alone_ns = rf_earlier(leases->alone_ns + elapsed_ns, WAIT_MAX_NS);
         leases->visitors.renewing_ns =
@@ -526,6 +532,15 @@ static bool is_warming_up(const struct rf_leases *leases)
     return leases->warm_up_left_ns > 0 && (leases->has_majority || leases->alone_ns < WARM_UP_NS);
 }
 
+/* A registry that is alone does not claim to be up to date, so its absence needs no verification. A
+ * peer that ends the warm-up early has also supplied the members. */
+static bool awaits_gossip(const struct rf_leases *leases)
+{
+    const struct rf_leases_gossip *gossip = &leases->gossip;
+    return (is_warming_up(leases) && !gossip->has_verified_start) ||
+           (leases->has_majority && gossip->verified_absences_count != leases->absences_count);
+}
+
 static uint32_t count_differing(const struct rf_leases *leases)
 {
     uint32_t count = 0;
@@ -552,13 +567,14 @@ struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
                                  (leases->is_synchronized ? leases->resumable_waits : 0),
                 .is_unavailable = !leases->has_snapshot && !leases->had_majority &&
                                   !leases->was_alone && leases->connected_count == 1,
-                .may_lack_groups = leases->allows_leases && is_warming_up(leases),
+                .awaits_gossip = awaits_gossip(leases),
                 .is_warming_up = is_warming_up(leases),
                 .awaits_hold = leases->holds.awaits_peer || has_member_just_returned(leases),
             },
         .has_majority = leases->has_majority,
         .majority_s = (uint32_t)(leases->majority_ns / RF_S),
         .holds_failures = holds_failures(leases),
+        .absences_count = leases->absences_count,
         .size = rf_lease_cluster_size(leases),
         .heard_count = leases->heard_count,
         .connected_count = leases->connected_count,
@@ -626,7 +642,6 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
     leases->saved_ms = config->saved_ms;
     leases->secret = config->secret;
     leases->hosts.port = config->host_probe_port;
-    leases->allows_leases = config->allows_leases;
     leases->warm_up_left_ns = WARM_UP_NS;
     reset_waits(leases);
     rf_lease_update(leases);

@@ -115,9 +115,8 @@ struct rf_lease_settings {
 };
 
 struct rf_leases_config {
-    const char *name; /* this registry's name; the string is copied */
-    uint64_t run;     /* random, not 0 */
-    bool allows_leases;
+    const char *name;         /* this registry's name; the string is copied */
+    uint64_t run;             /* random, not 0 */
     uint16_t host_probe_port; /* 0: hosts are not probed; see hosts.h */
     struct rf_secret secret;  /* random; see rf_leases_secret */
     uint64_t saved_ms; /* the Unix time at which registry.snapshot was current; 0: none is used */
@@ -133,6 +132,10 @@ struct rf_leases_gossip {
     uint32_t services_count; /* running gossip members that are not registries */
     uint32_t peers_count;    /* other running registries that support peer streams */
     uint32_t seeds_count;    /* other registries named in the -registries option */
+    /* Gossip has had a service for so long that those of a previous cluster have returned. */
+    bool has_verified_start;
+    /* The rf_leases_status.absences_count after which gossip has last verified its members. */
+    uint32_t verified_absences_count;
 };
 
 struct rf_leases;
@@ -327,6 +330,7 @@ struct rf_leases_status {
     /* If true, gossip must not declare other nodes failed while all of them are silent, because
      * this registry itself may be cut off from the network. */
     bool holds_failures;
+    uint32_t absences_count; /* pauses and losses of the majority */
     uint32_t size;
     uint32_t heard_count;     /* registries that are heard, including this one */
     uint32_t connected_count; /* registries that are connected, including this one */

@@ -463,7 +463,6 @@ struct rf_leases {
      * value wins. */
     struct rf_secret secret;
 
-    bool allows_leases; /* this registry or a peer has -allow-leases */
     /* rf_leases_set_gossip has been called. Until then, `size_estimate` is RF_LEASES_SIZE_MAX, so
      * that this registry does not assume a majority too early. */
     bool has_gossip;
@@ -490,7 +489,8 @@ struct rf_leases {
      * to 3..60 s), the registry may have missed a renewal. The member then stays listed when its
      * leases expire. */
     uint32_t trusted_s;
-    uint64_t majority_ns; /* how long a majority has been heard, up to RF_WAIT_S_MAX */
+    uint32_t absences_count; /* pauses of 3 s or more, and losses of the majority */
+    uint64_t majority_ns;    /* how long a majority has been heard, up to RF_WAIT_S_MAX */
     /* How long members have been able to reach this registry, up to RF_WAIT_S_MAX. It is reset to 0
      * when they cannot, when the majority is lost, and after this process pauses for 3 s or
      * more. */

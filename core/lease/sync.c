@@ -303,7 +303,6 @@ static size_t send_status(struct rf_leases *leases, struct rf_lease_stream *stre
     status.keeps_restored =
         leases->has_snapshot && leases->holds.is_cluster_silent && leases->kept.first != NULL;
     status.incomplete_ms = (uint32_t)(leases->warm_up_left_ns / RF_MS);
-    status.allows_leases = leases->allows_leases;
     status.secret = (ProtobufCBinaryData){sizeof(leases->secret.bytes), leases->secret.bytes};
     status.size = &size;
     status.size_estimate = leases->has_gossip ? leases->size_estimate : 0;
@@ -453,7 +452,6 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
         memcmp(status->secret.data, leases->secret.bytes, status->secret.len) > 0) {
         memcpy(leases->secret.bytes, status->secret.data, status->secret.len);
     }
-    leases->allows_leases |= status->allows_leases != 0;
     note_backlog(peer, status->is_caught_up, leases->time.now_ns);
     rf_lease_update(leases);
     if (status->is_caught_up && peer->is_connected && leases->has_majority) {

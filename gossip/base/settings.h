@@ -18,13 +18,23 @@
 #include "core/base/duration.h"
 #include "core/base/error.h"
 
-/* How a registry detects its isolation (swim/isolation.c). With both false it never is isolated. */
+/* How a registry detects its isolation (swim/isolation.c). With both flags false it never is
+ * isolated. */
 struct rf_gossip_isolation {
     /* Run an isolation check before declaring a node failed, and declare none while isolated. */
     bool holds_failures;
     /* Check once per probe interval, also without suspects. Nodes with RF_PEER_TAG are not asked:
      * one of the other sampled nodes must respond, if there are any. */
     bool is_monitoring;
+    /* The registry's pauses and partitions so far. A new value starts a verification of the member
+     * list (swim/verify.c), as soon as `is_monitoring` is false. */
+    uint32_t absences_count;
+};
+
+/* The events after which a registry has verified its member list (swim/verify.c). */
+struct rf_gossip_verified {
+    bool has_first_service;  /* it has listed a node that is not a registry */
+    uint32_t absences_count; /* as given in struct rf_gossip_isolation */
 };
 
 /* memberlist's timing presets. */

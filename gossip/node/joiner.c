@@ -276,15 +276,27 @@ void rf_joiner_count_registries(struct rf_joiner *joiner, const char *own_name)
 
 /* ---- backoff ---- */
 
+static bool is_registry(const struct rf_joiner *joiner)
+{
+    return joiner->own_name != NULL;
+}
+
 /* Returns the time of the next attempt for a seed that was lost at `since_ns`. */
-static uint64_t next_after(struct rf_joiner *joiner, uint64_t since_ns)
+static uint64_t next_after(struct rf_joiner *joiner, uint64_t since_ns, bool is_urgent)
 {
     uint64_t members = rf_serf_alive_count(joiner->serf);
     uint64_t min_ns = MAX(RF_JOIN_PAUSE_MIN_NS, members * RF_JOIN_SHARE_MIN_NS);
-    uint64_t max_ns = MAX(RF_JOIN_PAUSE_MAX_NS, members * RF_JOIN_SHARE_MAX_NS);
+    uint64_t max_ns = MAX(is_urgent ? RF_JOIN_PAUSE_MIN_NS : RF_JOIN_PAUSE_MAX_NS,
+                          members * RF_JOIN_SHARE_MAX_NS);
     uint64_t pause_ns = MAX(min_ns, (joiner->now_ns - since_ns) / 8);
     pause_ns = pause_ns < max_ns ? pause_ns : max_ns;
     return joiner->now_ns + pause_ns * 3 / 4 + rf_random_below(&joiner->random, pause_ns / 2);
+}
+
+static uint64_t seed_next_ns(struct rf_joiner *joiner, const struct rf_seed *seed)
+{
+    const bool is_urgent = !joiner->has_registry && !seed->is_own && !seed->has_success;
+    return next_after(joiner, seed->since_ns, is_urgent);
 }
 
 /* Returns the time of the first attempt after a loss. All nodes learn of it at once, so the
@@ -300,7 +312,7 @@ static void seed_rest(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     RF_ASSERT(seed->lookup == NULL);
     seed->state = RF_SEED_IDLE;
-    seed->next_ns = next_after(joiner, seed->since_ns);
+    seed->next_ns = seed_next_ns(joiner, seed);
 }
 
 static void seed_lost(struct rf_joiner *joiner, struct rf_seed *seed)
@@ -386,11 +398,17 @@ static void seed_is_own(struct rf_joiner *joiner, struct rf_seed *seed)
     }
 }
 
+static bool is_up_at(const struct rf_joiner *joiner, const struct rf_address *address)
+{
+    return rf_serf_is_alive_at(joiner->serf, address) &&
+           (is_registry(joiner) || rf_serf_is_healthy_at(joiner->serf, address));
+}
+
 /* Returns true if a live member is at every address that the seed was joined through. */
 static bool is_connected(const struct rf_joiner *joiner, const struct rf_seed *seed)
 {
     for (size_t i = 0; i < seed->joined_count; i++) {
-        if (!rf_serf_is_alive_at(joiner->serf, &seed->joined[i])) {
+        if (!is_up_at(joiner, &seed->joined[i])) {
             return false;
         }
     }
@@ -467,7 +485,7 @@ static size_t seed_pick(struct rf_joiner *joiner, struct rf_seed *seed,
             identify_joined(joiner, seed, &found[i], rf_slice(NULL, 0));
             continue;
         }
-        bool is_live = joiner->is_settled && rf_serf_is_alive_at(joiner->serf, &found[i]);
+        bool is_live = joiner->is_settled && is_up_at(joiner, &found[i]);
         if (is_live || has_address(seed->joined, seed->joined_count, &found[i])) {
             joined[joined_count++] = found[i];
         }
@@ -549,7 +567,7 @@ static void rejoin_last(struct rf_joiner *joiner, struct rf_seed *seed)
         (joiner->is_settled && rf_serf_is_alive_at(joiner->serf, &last->address))) {
         return;
     }
-    last->next_ns = next_after(joiner, seed->since_ns);
+    last->next_ns = seed_next_ns(joiner, seed);
     const struct rf_slice name = rf_slice(last->name, last->name_size);
     struct rf_error err = {0};
     uint64_t join_id;
@@ -604,6 +622,7 @@ static void seed_resolved(struct rf_joiner *joiner, struct rf_seed *seed)
         seed_failed(joiner, seed, err.text);
     } else {
         seed->state = RF_SEED_JOINING;
+        seed->next_ns = seed_next_ns(joiner, seed);
     }
 }
 
@@ -654,7 +673,7 @@ static void known_rest(struct rf_joiner *joiner)
     } else {
         known->since_ns = joiner->now_ns;
     }
-    known->next_ns = next_after(joiner, known->since_ns);
+    known->next_ns = next_after(joiner, known->since_ns, false);
 }
 
 /* Tries the next batch, while no join has succeeded. */
@@ -711,15 +730,36 @@ static void unsettle(struct rf_joiner *joiner)
     joiner->known.next_ns = first_after_loss(joiner);
 }
 
+/* Whether the seed's next attempt begins at `next_ns` even if this one has no result by then. A
+ * late success still counts. Half of the streams stay free for probes. */
+static bool may_overlap(const struct rf_joiner *joiner, const struct rf_seed *seed)
+{
+    return seed->state == RF_SEED_JOINING && joiner->has_joined && !is_registry(joiner) &&
+           rf_serf_exchanges_count(joiner->serf) < RF_SWIM_EXCHANGES_MAX / 2;
+}
+
 void rf_joiner_tick(struct rf_joiner *joiner, uint64_t now_ns)
 {
     joiner->now_ns = now_ns;
     if (joiner->is_settled && rf_serf_is_alone(joiner->serf)) {
         unsettle(joiner);
     }
+    const bool had_registry = joiner->has_registry;
+    joiner->has_registry = is_registry(joiner) || rf_serf_has_healthy_registry(joiner->serf);
     for (size_t i = 0; i < joiner->seeds_count; i++) {
         struct rf_seed *seed = &joiner->seeds[i];
+        if (had_registry && !joiner->has_registry) {
+            seed_lost(joiner, seed); /* also one that has been failing for long */
+        }
         RF_ASSERT((seed->lookup != NULL) == (seed->state == RF_SEED_RESOLVING));
+        if (seed->next_ns <= now_ns && may_overlap(joiner, seed)) {
+            if (seed->has_success) {
+                seed_rest(joiner, seed);
+            } else {
+                seed_failed(joiner, seed, "no reply in time");
+                seed->next_ns = now_ns;
+            }
+        }
         if (seed->state == RF_SEED_IDLE && seed->next_ns <= now_ns) {
             seed_due(joiner, seed);
         }
@@ -743,7 +783,8 @@ uint64_t rf_joiner_deadline_ns(const struct rf_joiner *joiner)
     uint64_t deadline_ns = is_waiting ? joiner->known.next_ns : UINT64_MAX;
     for (size_t i = 0; i < joiner->seeds_count; i++) {
         const struct rf_seed *seed = &joiner->seeds[i];
-        if (seed->state == RF_SEED_IDLE && seed->next_ns < deadline_ns) {
+        if ((seed->state == RF_SEED_IDLE || may_overlap(joiner, seed)) &&
+            seed->next_ns < deadline_ns) {
             deadline_ns = seed->next_ns;
         }
     }
@@ -966,6 +1007,20 @@ void rf_joiner_gone(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_a
     for (size_t i = 0; i < joiner->seeds_count; i++) {
         if (may_have_been(joiner, &joiner->seeds[i], address)) {
             seed_lost(joiner, &joiner->seeds[i]);
+        }
+    }
+}
+
+void rf_joiner_suspected(struct rf_joiner *joiner, uint64_t now_ns,
+                         const struct rf_address *address)
+{
+    const uint64_t spread_ns = rf_serf_alive_count(joiner->serf) * RF_JOIN_SHARE_MIN_NS;
+    for (size_t i = 0; i < joiner->seeds_count && !is_registry(joiner); i++) {
+        struct rf_seed *seed = &joiner->seeds[i];
+        if (may_have_been(joiner, seed, address)) {
+            seed->since_ns = now_ns;
+            seed->next_ns =
+                rf_earlier(seed->next_ns, now_ns + rf_random_below(&joiner->random, spread_ns + 1));
         }
     }
 }

@@ -13,6 +13,11 @@
  * find a registry informs the rest, so the delays are longer: all nodes together make 50 attempts
  * per second at first, and 5 later.
  *
+ * New registries wait only briefly for the members of their predecessors (swim/verify.c). So a
+ * member retries a seed as soon as its node is suspect, and does not wait for a silent address
+ * beyond the next attempt. While it knows no healthy registry, the delay grows only as far as the
+ * cluster's rate requires.
+ *
  * While the lookup of a seed's name is slow or fails, the node that was last joined through it is
  * tried. It must still have its name, because another cluster may have taken over the address.
  *
@@ -76,7 +81,7 @@ struct rf_seed_last {
 struct rf_seed {
     struct rf_host_port host_port;
     enum rf_seed_state state;
-    uint64_t next_ns;       /* while idle: time of the next check */
+    uint64_t next_ns;       /* time of the next check or attempt */
     uint64_t since_ns;      /* when the seed was lost */
     bool is_failing;        /* the last attempt failed; only the first failure is a warning */
     bool has_success;       /* one of its addresses was joined in this attempt */
@@ -127,12 +132,13 @@ struct rf_joiner {
     const struct rf_log *log; /* borrowed */
     struct rf_gossip_counters *counters;
     struct rf_random random;
-    struct rf_address first;        /* address of the first seed, once known */
-    uint64_t now_ns;                /* time of the current input */
-    bool is_settled;                /* a join succeeded, and we have not been alone since */
-    bool has_joined;                /* see RF_GOSSIP_EVENT_JOINED; never reset */
-    uint64_t recall_end_ns;         /* see RF_JOIN_RECALL_NS */
-    uint64_t tries_count;           /* through seeds and previous nodes */
+    struct rf_address first; /* address of the first seed, once known */
+    uint64_t now_ns;         /* time of the current input */
+    bool is_settled;         /* a join succeeded, and we have not been alone since */
+    bool has_registry;       /* this node is a registry, or knew a healthy one at the last tick */
+    bool has_joined;         /* see RF_GOSSIP_EVENT_JOINED; never reset */
+    uint64_t recall_end_ns;  /* see RF_JOIN_RECALL_NS */
+    uint64_t tries_count;    /* through seeds and previous nodes */
     char error[RF_ERROR_TEXT_SIZE]; /* last failure; cleared by a successful join */
     struct rf_joiner_heard heard[RF_JOIN_HEARD_MAX];
     const char *own_name;      /* borrowed; NULL: registries are not counted */
@@ -174,6 +180,10 @@ void rf_joiner_result(struct rf_joiner *joiner, uint64_t now_ns, const struct rf
 /* The member at `address` failed, left or was reaped. Schedules a retry of the seeds that match
  * it. */
 void rf_joiner_gone(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_address *address);
+
+/* The member at `address` has become suspect. Schedules the same retry, but sooner. */
+void rf_joiner_suspected(struct rf_joiner *joiner, uint64_t now_ns,
+                         const struct rf_address *address);
 
 /* Outputs were lost. Abandons the attempts that wait for a result, and rechecks all seeds. */
 void rf_joiner_lost(struct rf_joiner *joiner, uint64_t now_ns);

@@ -197,7 +197,8 @@ struct rf_gossip {
     bool has_sent_joined;           /* RF_GOSSIP_EVENT_JOINED was queued */
     uint64_t isolated_ns;           /* when this node became isolated, or 0 */
     uint32_t seed_registries_count; /* an upper bound on the other registries that the seeds name */
-    bool has_exchanged;             /* a push/pull with another node has completed */
+    struct rf_gossip_verified verified;
+    bool has_exchanged; /* a push/pull with another node has completed */
 
     /* The event loop. */
     bool close_wanted;           /* close the sockets after the current outputs */

@@ -107,6 +107,7 @@ static void event_stamp(const struct rf_gossip *gossip, struct rf_gossip_event *
     event->isolated_ns = gossip->isolated_ns;
     event->seed_registries_count = gossip->seed_registries_count;
     event->has_exchanged = gossip->has_exchanged;
+    event->verified = gossip->verified;
 }
 
 /* Queues an event for the consumer, if there is one. `member` may be NULL. */
@@ -201,6 +202,9 @@ static void output_do(struct rf_gossip *gossip, uint64_t now_ns, const struct rf
         break;
     case RF_OUTPUT_NOTICE:
         rf_driver_log_notice(gossip, output);
+        if (output->notice == RF_NOTICE_SUSPECT) {
+            rf_joiner_suspected(&gossip->joiner, now_ns, &output->address);
+        }
         break;
     case RF_OUTPUT_KEY_REQUEST:
         rf_driver_key_request(gossip, now_ns, output);
@@ -252,7 +256,10 @@ static void poll_isolation(struct rf_gossip *gossip)
     }
     const uint64_t isolated_ns = rf_serf_isolated_ns(gossip->serf);
     const bool has_exchanged = rf_serf_has_exchanged(gossip->serf);
+    const struct rf_gossip_verified verified = rf_serf_verified(gossip->serf);
     if (gossip->isolated_ns == isolated_ns && gossip->has_exchanged == has_exchanged &&
+        gossip->verified.has_first_service == verified.has_first_service &&
+        gossip->verified.absences_count == verified.absences_count &&
         gossip->seed_registries_count == gossip->joiner.registries_count) {
         return;
     }
@@ -264,6 +271,7 @@ static void poll_isolation(struct rf_gossip *gossip)
     }
     gossip->isolated_ns = isolated_ns;
     gossip->has_exchanged = has_exchanged;
+    gossip->verified = verified;
     gossip->seed_registries_count = gossip->joiner.registries_count;
     event_put(gossip, RF_GOSSIP_EVENT_ISOLATION, NULL);
 }
@@ -709,7 +717,8 @@ void rf_gossip_set_isolation(struct rf_gossip *gossip, struct rf_gossip_isolatio
 {
     pthread_mutex_lock(&gossip->shared_mutex);
     const bool is_changed = gossip->isolation_wanted.holds_failures != isolation.holds_failures ||
-                            gossip->isolation_wanted.is_monitoring != isolation.is_monitoring;
+                            gossip->isolation_wanted.is_monitoring != isolation.is_monitoring ||
+                            gossip->isolation_wanted.absences_count != isolation.absences_count;
     gossip->isolation_wanted = isolation;
     pthread_mutex_unlock(&gossip->shared_mutex);
     if (is_changed) {

@@ -306,6 +306,11 @@ bool rf_serf_has_exchanged(const struct rf_serf *serf)
     return serf->has_exchanged;
 }
 
+size_t rf_serf_exchanges_count(const struct rf_serf *serf)
+{
+    return rf_swim_exchanges_count(serf->swim);
+}
+
 bool rf_serf_is_hidden(const struct rf_serf *serf)
 {
     return serf->is_hidden;

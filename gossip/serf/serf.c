@@ -481,5 +481,13 @@ void rf_serf_set_isolation(struct rf_serf *serf, uint64_t now_ns, struct rf_goss
 {
     rf_serf_begin(serf, now_ns);
     rf_swim_set_isolation(serf->swim, now_ns, mode);
+    if (!mode.is_monitoring) {
+        rf_swim_verify(serf->swim, now_ns, mode.absences_count);
+    }
     rf_serf_end(serf);
+}
+
+struct rf_gossip_verified rf_serf_verified(const struct rf_serf *serf)
+{
+    return rf_swim_verified(serf->swim);
 }

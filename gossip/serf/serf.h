@@ -315,6 +315,13 @@ void rf_serf_set_isolation(struct rf_serf *serf, uint64_t now_ns, struct rf_goss
 /* When this registry became isolated; 0: it is not, as far as it can tell. */
 uint64_t rf_serf_isolated_ns(const struct rf_serf *serf);
 
+struct rf_gossip_verified rf_serf_verified(const struct rf_serf *serf);
+
+size_t rf_serf_exchanges_count(const struct rf_serf *serf); /* outgoing streams in flight */
+
+/* Returns true if another node is a registry, and is neither suspect nor gone. */
+bool rf_serf_has_healthy_registry(const struct rf_serf *serf);
+
 /* Returns true if another node waits for this node's name, and gets it with the leave. */
 bool rf_serf_has_successor(const struct rf_serf *serf);
 

@@ -62,8 +62,9 @@ void rf_swim_accept(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
 {
     RF_ASSERT(node != swim->self || !swim->is_leaving);
     RF_ASSERT(rf_slice_equal(node->link.name, alive->node));
-    bool is_updated = !rf_slice_equal(rf_slice(node->meta, node->meta_size), alive->meta) ||
-                      !rf_address_equal(&node->address, &alive->address);
+    const bool is_moved = !rf_address_equal(&node->address, &alive->address);
+    bool is_updated =
+        is_moved || !rf_slice_equal(rf_slice(node->meta, node->meta_size), alive->meta);
     if (!rf_node_set_meta(node, alive->meta)) {
         swim->stats.dropped_memory++;
         return;
@@ -71,6 +72,10 @@ void rf_swim_accept(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
     rf_node_table_set_registry(
         &swim->nodes, node,
         rf_slice_equal_text(rf_tags_value(alive->meta, "group"), RF_REGISTRY_GROUP));
+    swim->has_listed_service |= !node->is_registry;
+    if (is_moved || !rf_node_is_live(node)) {
+        node->is_unverified = now_ns < swim->verification.doubts_until_ns;
+    }
     rf_suspects_remove(&swim->suspects, node);
     node->incarnation = alive->incarnation;
     rf_node_table_set_address(&swim->nodes, node, &alive->address);

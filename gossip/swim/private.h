@@ -133,6 +133,19 @@ struct rf_swim_isolation {
     uint64_t end_ns;          /* without enough answers by then, this node is isolated */
 };
 
+/* The verification of a registry's list of services: verify.c. */
+struct rf_swim_verification {
+    struct rf_gossip_verified goal;    /* what the verification in progress will have covered */
+    struct rf_gossip_verified reached; /* what the last complete one has covered */
+    uint64_t began_ns;
+    uint64_t step_at_ns;      /* UINT64_MAX: none is in progress */
+    uint64_t exchange_at_ns;  /* the next round of push/pulls */
+    uint64_t doubts_until_ns; /* nodes that appear or move before then must be probed too */
+    size_t next;              /* the list index, modulo its size, of the next node to probe */
+    bool follows_absence;     /* the services must be probed */
+    bool has_exchanged;       /* a push/pull has succeeded after the wait */
+};
+
 /* A ping that this node has sent as a helper, on behalf of another node. */
 struct rf_swim_relay {
     uint32_t seq_no;           /* the sequence number of our ping to the target */
@@ -206,6 +219,7 @@ struct rf_swim {
     /* Lifeguard's local health score: 0 is healthy. Missed nacks and local pauses raise it, and a
      * regular probe lasts for this many additional probe intervals. */
     uint32_t awareness;
+    bool has_listed_service; /* a node that is not a registry has been alive here */
 
     /* probe/ */
     struct rf_swim_probe probe;                                /* the regular probe */
@@ -257,6 +271,9 @@ struct rf_swim {
 
     /* isolation.c, probe/probe.c */
     struct rf_swim_isolation isolation;
+
+    /* verify.c */
+    struct rf_swim_verification verification;
 };
 
 /* Returns true once per input. An input that repeats a message about one node must not cause a
@@ -504,10 +521,19 @@ struct rf_node *rf_swim_probe_target(struct rf_swim *swim, uint64_t now_ns);
 /* Ends the probe that the ack belongs to. Returns false if there is none. */
 bool rf_swim_probe_acked(struct rf_swim *swim, const struct rf_ack *ack);
 void rf_swim_on_nack(struct rf_swim *swim, uint64_t now_ns, const struct rf_nack *nack);
+/* Starts an extra probe of the live `node`, unless it is being probed. Returns false if too many
+ * probes are in progress. */
+bool rf_swim_probe_soon(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node);
 /* The TCP ping of that exchange was acknowledged. */
 void rf_swim_ping_acked(struct rf_swim *swim, uint64_t exchange_id, uint32_t seq_no);
 
 /* The TCP ping of that exchange got ECONNREFUSED. */
 void rf_swim_ping_refused(struct rf_swim *swim, uint64_t now_ns, uint64_t exchange_id);
+
+/* verify.c */
+void rf_swim_verify_exchanged(struct rf_swim *swim,
+                              uint64_t now_ns); /* a push/pull has succeeded */
+void rf_swim_verify_tick(struct rf_swim *swim, uint64_t now_ns);
+uint64_t rf_swim_verify_deadline_ns(const struct rf_swim *swim);
 
 #endif

@@ -177,6 +177,7 @@ int rf_swim_new(const struct rf_swim_config *config, struct rf_records *out, uin
         .leave_deadline_ns = UINT64_MAX,
         .catch_up_at_ns = UINT64_MAX,
         .claims_at_ns = UINT64_MAX,
+        .verification.step_at_ns = UINT64_MAX,
         .reverse_syncs_left = RF_SWIM_REVERSE_SYNCS_MAX,
         .last_input_ns = now_ns,
         .recent_senders = {.last = {{.at_ns =
@@ -358,6 +359,9 @@ void rf_swim_push_pull_done(struct rf_swim *swim, uint64_t now_ns,
                             const struct rf_swim_exchange *exchange, int code)
 {
     swim->stats.push_pulls_failed += code < 0;
+    if (code == 0) {
+        rf_swim_verify_exchanged(swim, now_ns);
+    }
     if (code == 0 && exchange->purpose != RF_EXCHANGE_PERIODIC) {
         rf_swim_catch_up(swim, now_ns, false); /* we joined, or a partition may have healed */
         rf_swim_isolation_exchanged(swim, now_ns, &exchange->address);

@@ -292,6 +292,9 @@ void rf_swim_move_silently(struct rf_swim *swim);
 /* The input behind rf_gossip_set_isolation. */
 void rf_swim_set_isolation(struct rf_swim *swim, uint64_t now_ns, struct rf_gossip_isolation mode);
 
+/* Starts to verify the member list if `absences_count` is new (verify.c). */
+void rf_swim_verify(struct rf_swim *swim, uint64_t now_ns, uint32_t absences_count);
+
 /* ---- accessors ---- */
 
 /* Whether the node has RF_PEER_TAG. */
@@ -308,6 +311,7 @@ struct rf_random *rf_swim_random(struct rf_swim *swim);
 uint64_t rf_swim_pinged_by_name_ns(const struct rf_swim *swim);
 /* When this registry became isolated; 0: it is not. */
 uint64_t rf_swim_isolated_ns(const struct rf_swim *swim);
+struct rf_gossip_verified rf_swim_verified(const struct rf_swim *swim);
 
 /* Returns true if `name` is this node's name. */
 bool rf_swim_is_self(const struct rf_swim *swim, struct rf_slice name);

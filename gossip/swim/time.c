@@ -14,7 +14,7 @@
 #include "core/base/clock.h"
 #include "gossip/swim/private.h"
 
-/* The next deadline for pause detection: all but the isolation checks. */
+/* The next deadline for pause detection: all but isolation checks and verifications. */
 static uint64_t due_ns(const struct rf_swim *swim)
 {
     uint64_t deadline_ns = rf_swim_probe_deadline_ns(swim);
@@ -27,7 +27,8 @@ static uint64_t due_ns(const struct rf_swim *swim)
 
 uint64_t rf_swim_deadline_ns(const struct rf_swim *swim)
 {
-    return rf_earlier(due_ns(swim), rf_swim_isolation_deadline_ns(swim));
+    return rf_earlier(due_ns(swim), rf_earlier(rf_swim_isolation_deadline_ns(swim),
+                                               rf_swim_verify_deadline_ns(swim)));
 }
 
 /* ---- pauses ---- */
@@ -106,4 +107,5 @@ void rf_swim_tick(struct rf_swim *swim, uint64_t now_ns)
     }
     rf_swim_sync_tick(swim, now_ns);
     rf_swim_catch_up_tick(swim, now_ns);
+    rf_swim_verify_tick(swim, now_ns);
 }

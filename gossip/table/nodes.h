@@ -28,7 +28,8 @@ struct rf_node {
     uint8_t *meta;                  /* owned copy; NULL when empty */
     uint16_t meta_size;
     uint8_t vsn[RF_VSN_SIZE];
-    bool is_registry; /* by its tags; it is then in the table's `registries` */
+    bool is_registry;   /* by its tags; it is then in the table's `registries` */
+    bool is_unverified; /* it has not answered since this node was away: swim/verify.c */
     struct rf_list_link registry_link;
     uint32_t incarnation;
     enum rf_node_state_type state;

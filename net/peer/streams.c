@@ -610,10 +610,12 @@ static void report_status(struct rf_peer_streams *streams)
         rf_lease_wake(shared, RF_THREAD_CHECKS);
     }
     if (before->size == 0 || status.holds_failures != before->holds_failures ||
-        status.has_majority != before->has_majority) {
+        status.has_majority != before->has_majority ||
+        status.absences_count != before->absences_count) {
         rf_gossip_set_isolation(
             streams->gossip, (struct rf_gossip_isolation){.holds_failures = status.holds_failures,
-                                                          .is_monitoring = !status.has_majority});
+                                                          .is_monitoring = !status.has_majority,
+                                                          .absences_count = status.absences_count});
     }
     if (status.settings.size.stamp != 0 &&
         (status.size != before->size || before->settings.size.stamp == 0)) {

@@ -7,12 +7,16 @@
 #include "core/security/tokens.h"
 
 #define STARTING "this registry is starting"
-#define STARTED_RECENTLY                                                                           \
-    "this registry does not know the group, but it started less than 30 s ago and leases may not " \
-    "have been renewed yet; check the group's name, or retry"
+#define STARTED_RECENTLY                                                                        \
+    "this registry does not know the group, but it started less than 30 s ago and members may " \
+    "not "                                                                                      \
+    "have come back yet; check the group's name, or retry"
 #define AWAITS_HOLD                                                                           \
     "this registry does not know the group, but it is waiting for members whose leases have " \
     "expired; retry on another registry"
+#define AWAITS_GOSSIP                                                                          \
+    "this registry is verifying its gossiping members after a start, a pause or a partition; " \
+    "retry"
 #define OVERDUE \
     "this registry cannot publish changes; retry on another registry, or run regfast doctor"
 
@@ -49,6 +53,10 @@ static const char *message_of(const struct rf_catalog *catalog, enum rf_cluster_
     }
     if (group != NULL && rf_catalog_has_stale_imports(catalog, group)) {
         return external_messages[RF_MEMBER_ETCD_IMPORT];
+    }
+    if (group != NULL && group->has_gossip && catalog->freshness.awaits_gossip &&
+        rf_freshness_state(catalog->freshness, group->wait_s) < RF_CLUSTER_STALE) {
+        return AWAITS_GOSSIP;
     }
     if (group == NULL || !rf_source_is_external(group->source)) {
         return messages[state];
@@ -134,7 +142,9 @@ struct rf_result rf_service_resolve(const struct rf_catalog *catalog, struct rf_
     }
     if (group == NULL && rf_freshness_may_lack(&catalog->freshness, name)) {
         const char *away = external_message(catalog, RF_CLUSTER_STALE);
-        const char *own = catalog->freshness.awaits_hold ? AWAITS_HOLD : STARTED_RECENTLY;
+        const char *own = catalog->freshness.awaits_hold     ? AWAITS_HOLD
+                          : catalog->freshness.is_warming_up ? STARTED_RECENTLY
+                                                             : AWAITS_GOSSIP;
         return unavailable(state, away != NULL ? away : own);
     }
     if (catalog->groups_count == 0) { /* the first real catalog lists the registry itself */

@@ -264,6 +264,7 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
         return 1;
     }
     self->summary.is_isolated = self->event->isolated_ns != 0;
+    self->summary.verified = self->event->verified;
     self->summary.seeds_count = self->event->seed_registries_count;
 
     /* An event without members becomes an empty upsert. */

@@ -35,6 +35,7 @@ struct rf_gossip_summary {
     uint32_t seeds_count;                 /* other registries that the seeds name */
     bool has_exchanged;                   /* state with a node, or there is none to contact */
     bool is_isolated;
+    struct rf_gossip_verified verified;
 };
 
 struct rf_gossip_source {

@@ -420,6 +420,161 @@ static void a_moved_registry_soon_drops_a_member_that_dies_at_its_start(void **s
     assert_true(worst <= 13);
 }
 
+/* ---- the verification of a registry's list ---- */
+
+static bool is_listed_rightly(const struct rf_sim *sim, size_t registry)
+{
+    for (size_t i = sim->registries_count; i < sim->nodes_count; i++) {
+        if ((rf_sim_status(sim, registry, i) == RF_SERF_ALIVE) != (sim->nodes[i].serf != NULL)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Reports an absence of the first `count` registries, as their lease tables do. Returns the seconds
+ * until all have verified their lists. `change` runs before each step, if it is not NULL. */
+static double seconds_to_verify(struct rf_sim *sim, size_t count,
+                                void (*change)(struct rf_sim *sim))
+{
+    const uint64_t start_ns = sim->now_ns;
+    for (size_t i = 0; i < count; i++) {
+        const struct rf_gossip_isolation mode = {.holds_failures = true, .absences_count = 1};
+        rf_serf_set_isolation(sim->nodes[i].serf, sim->now_ns, mode);
+    }
+    for (size_t verified_count = 0; verified_count < count;) {
+        assert_true(sim->now_ns - start_ns < 50 * RF_SIM_S);
+        if (change != NULL) {
+            change(sim);
+        }
+        rf_sim_run(sim, 50 * RF_SIM_MS);
+        verified_count = 0;
+        for (size_t i = 0; i < count; i++) {
+            if (rf_serf_verified(sim->nodes[i].serf).absences_count == 1) {
+                assert_true(change != NULL || is_listed_rightly(sim, i));
+                verified_count++;
+            }
+        }
+    }
+    return (double)(sim->now_ns - start_ns) / RF_SIM_S;
+}
+
+/* One registry or all are paused, with or without their network. Members end, start, or do both. */
+static double seconds_after_absence(uint64_t seed, size_t count)
+{
+    enum { NEW = 2, BRIEF = 2 };
+    struct rf_sim sim;
+    start_formed(&sim, seed, count);
+    const size_t away_count = seed % 3 == 0 ? sim.registries_count : 1;
+    const size_t member = sim.registries_count; /* it keeps running */
+    for (size_t i = 1; i <= NEW + BRIEF; i++) {
+        rf_sim_kill(&sim, member + i);
+    }
+    rf_sim_run(&sim, 90 * RF_SIM_S);
+    const uint64_t end_ns = sim.now_ns + 45 * RF_SIM_S + below(&sim, 60 * RF_SIM_S);
+    for (size_t i = 0; i < away_count; i++) {
+        cut_off(&sim, i, seed % 2 == 0);
+        rf_sim_pause(&sim, i, end_ns - sim.now_ns, false);
+    }
+    for (size_t i = 1; i <= NEW + BRIEF; i++) {
+        rf_sim_restart(&sim, member + i);
+        rf_sim_join(&sim, member + i, member);
+    }
+    rf_sim_run(&sim, 5 * RF_SIM_S);
+    for (size_t i = member + NEW + 1; i < count; i++) {
+        if (i <= member + NEW + BRIEF || below(&sim, 3) == 0) {
+            (below(&sim, 2) == 0 ? rf_sim_kill : rf_sim_crash)(&sim, i);
+        }
+    }
+    rf_sim_run(&sim, end_ns - sim.now_ns);
+    rf_sim_heal(&sim);
+    const double seconds = seconds_to_verify(&sim, away_count, NULL);
+    rf_sim_fini(&sim);
+    return seconds;
+}
+
+static void a_list_is_right_when_it_has_been_verified_after_an_absence(void **state)
+{
+    (void)state;
+    double worst = 0;
+    for (uint64_t seed = 1; seed <= 60; seed++) {
+        worst = fmax(worst, seconds_after_absence(seed, seed % 10 == 0 ? 200 : 10 + seed % 20));
+    }
+    print_message("it is verified after at most %.1f s\n", worst);
+    assert_true(worst <= 20);
+}
+
+/* About twice a second, a member crashes or starts again. */
+static void crash_or_restart(struct rf_sim *sim)
+{
+    if (below(sim, 10) != 0) {
+        return;
+    }
+    const size_t index =
+        sim->registries_count + below(sim, sim->nodes_count - sim->registries_count);
+    if (sim->nodes[index].serf != NULL) {
+        rf_sim_crash(sim, index);
+    } else {
+        rf_sim_restart(sim, index);
+        rf_sim_join(sim, index, 1);
+    }
+}
+
+static void steady_churn_does_not_prolong_a_verification(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 10; seed++) {
+        struct rf_sim sim;
+        start_formed(&sim, seed, 40);
+        for (int i = 0; i < 400; i++) {
+            crash_or_restart(&sim);
+            rf_sim_run(&sim, 50 * RF_SIM_MS);
+        }
+        assert_true(seconds_to_verify(&sim, 1, crash_or_restart) <= 12);
+        rf_sim_fini(&sim);
+    }
+}
+
+/* A newcomer joins first. Two seconds later, one of the old members finds one registry. */
+static void
+all_new_registries_list_the_old_members_when_they_have_verified_their_start(void **state)
+{
+    (void)state;
+    enum { NODES = 64, NEWCOMER = NODES - 1 };
+    for (uint64_t seed = 1; seed <= 10; seed++) {
+        struct rf_sim sim;
+        start_formed(&sim, seed, NODES);
+        const size_t count = sim.registries_count;
+        rf_sim_kill(&sim, NEWCOMER);
+        for (size_t i = 0; i < count; i++) {
+            rf_sim_kill(&sim, i);
+        }
+        rf_sim_run(&sim, 5 * RF_SIM_MINUTE);
+        for (size_t i = count; i < NEWCOMER; i++) { /* they do not remember the registries */
+            sim.nodes[i].serf->reconnect_at_ns += RF_SIM_MINUTE;
+        }
+        for (size_t i = 0; i < count; i++) {
+            rf_sim_restart(&sim, i);
+            rf_sim_join(&sim, i, i == 0 ? 1 : 0);
+        }
+        rf_sim_run(&sim, 20 * RF_SIM_S);
+        assert_false(rf_serf_verified(sim.nodes[0].serf).has_first_service);
+        rf_sim_restart(&sim, NEWCOMER);
+        rf_sim_join(&sim, NEWCOMER, 0);
+        for (int step = 1; step <= 80; step++) {
+            rf_sim_run(&sim, 50 * RF_SIM_MS);
+            if (step == 45) {
+                rf_sim_join(&sim, count, 1);
+            }
+            for (size_t i = 0; i < count; i++) {
+                const bool is_verified = rf_serf_verified(sim.nodes[i].serf).has_first_service;
+                assert_true(is_verified ? is_listed_rightly(&sim, i) : step < 80);
+            }
+        }
+        rf_sim_fini(&sim);
+    }
+}
+
 /* ---- two processes with one name ---- */
 
 enum { TWIN = 4 };
@@ -515,6 +670,10 @@ int main(void)
         cmocka_unit_test(halves_that_have_purged_each_other_are_listed_again_soon),
         cmocka_unit_test(a_resumed_registry_soon_drops_the_members_that_departed_meanwhile),
         cmocka_unit_test(a_moved_registry_soon_drops_a_member_that_dies_at_its_start),
+        cmocka_unit_test(a_list_is_right_when_it_has_been_verified_after_an_absence),
+        cmocka_unit_test(steady_churn_does_not_prolong_a_verification),
+        cmocka_unit_test(
+            all_new_registries_list_the_old_members_when_they_have_verified_their_start),
         cmocka_unit_test(one_of_two_processes_with_a_name_ends_soon_after_a_partition),
         cmocka_unit_test(a_purged_member_without_udp_is_listed_soon_after_its_restart),
     };

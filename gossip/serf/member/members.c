@@ -297,6 +297,16 @@ bool rf_serf_is_healthy_at(const struct rf_serf *serf, const struct rf_address *
     return false;
 }
 
+bool rf_serf_has_healthy_registry(const struct rf_serf *serf)
+{
+    RF_LIST_EACH(node, &rf_swim_nodes(serf->swim)->registries, struct rf_node, registry_link) {
+        if (rf_node_is_alive_other(node, rf_swim_self(serf->swim))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 uint64_t rf_serf_isolated_ns(const struct rf_serf *serf)
 {
     return rf_swim_isolated_ns(serf->swim);

@@ -126,6 +126,7 @@ void rf_swim_probe_shift(struct rf_swim *swim, uint64_t pause_ns)
 static void probe_succeed(struct rf_swim *swim, struct rf_swim_probe *probe)
 {
     swim->extra_ended += probe->is_extra;
+    probe->node->is_unverified &= probe == &swim->probe; /* only that one outlasts a pause */
     rf_swim_awareness_add(swim, -1);
     rf_swim_probe_end(swim, probe);
 }
@@ -205,6 +206,17 @@ static bool start_extra_at(struct rf_swim *swim, uint64_t now_ns, struct rf_node
     swim->stats.probes++;
     probe_start(swim, probe, node);
     return true;
+}
+
+bool rf_swim_probe_soon(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node)
+{
+    size_t active_count = 0;
+    for (size_t i = 0; i < rf_swim_probes_end(swim); i++) {
+        active_count += rf_swim_probe_at(swim, i)->is_active;
+    }
+    /* The remaining slots are for rechecks, and each probe may need a stream. */
+    return is_being_probed(swim, node) ||
+           (active_count < TCP_PINGS_MAX && start_extra_at(swim, now_ns, node));
 }
 
 /*
@@ -301,6 +313,12 @@ static void probe_expire(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_p
                                      .node = probe.node->link.name,
                                      .from = swim->self->link.name};
         rf_swim_suspect(swim, now_ns, &suspect);
+        struct rf_suspicion *suspicion = probe.node->suspicion;
+        if (probe.node->is_unverified && is_certain(&probe) && suspicion != NULL) {
+            /* Nodes that have long known of its death confirm nothing. */
+            rf_suspicion_limit(suspicion, now_ns + suspicion->params.min_ns);
+            rf_suspects_decrease(&swim->suspects, probe.node);
+        }
     }
     if (recheck != NULL && rf_node_is_live(probe.node)) {
         start_recheck(swim, now_ns, recheck, &probe);

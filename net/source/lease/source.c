@@ -129,6 +129,8 @@ static void follow_gossip(struct rf_lease_source *self, struct rf_leases *leases
                                      .services_count = summary->counts[RF_NODE_SERVICE],
                                      .peers_count = registries_count > 0 ? registries_count - 1 : 0,
                                      .seeds_count = summary->seeds_count,
+                                     .has_verified_start = summary->verified.has_first_service,
+                                     .verified_absences_count = summary->verified.absences_count,
                                  });
     if (summary->registries_version != self->registries_version) {
         self->registries_version = summary->registries_version;
@@ -409,8 +411,7 @@ static int init(struct rf_lease_source *self, struct rf_error *err)
     const struct rf_leases_config leases = {.name = config->name,
                                             .run = rf_random_seed() | 1,
                                             .secret = config->secret,
-                                            .host_probe_port = config->host_probe_port,
-                                            .allows_leases = config->allows_leases};
+                                            .host_probe_port = config->host_probe_port};
     int code =
         rf_ring_snapshot_open(&self->snapshot, &self->shared, config->data_dir_fd, &leases, err);
     if (code < 0) {

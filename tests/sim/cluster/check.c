@@ -102,6 +102,15 @@ void rf_sim_check_all(struct rf_sim *sim, uint32_t index)
     for (size_t i = 0; i < table->count && reserve(sim, node); i++) {
         check_entry(sim, node, table->list[i]);
     }
+    size_t registries_count = 0;
+    for (size_t i = 0; i < table->count; i++) {
+        registries_count += table->list[i]->is_registry;
+    }
+    RF_LIST_EACH(registry, &table->registries, struct rf_node, registry_link) {
+        RF_ASSERT(registry->is_registry);
+        registries_count--;
+    }
+    RF_ASSERT(registries_count == 0);
 }
 
 /* The transmit limit grows with the cluster, so compare with the highest one so far. */

@@ -182,7 +182,6 @@ static void start(struct run *run, int slot, bool has_file, bool is_renamed)
     const struct rf_leases_config config = {
         .name = registry->name,
         .run = registry->run,
-        .allows_leases = true,
         .host_probe_port = world->setup->probes_hosts ? 9 : 0,
         .settings = registry->has_file ? registry->saved_settings
                                        : (struct rf_lease_settings){.size_estimate = 0},
@@ -229,6 +228,8 @@ static void report_gossip(struct world *world, int slot)
                              .is_isolated = knows_gossiper && !hears_gossiper,
                              .services_count = knows_gossiper,
                              .seeds_count = (uint32_t)world->setup->slots_count - 1,
+                             .has_verified_start = knows_gossiper,
+                             .verified_absences_count = registry->status.absences_count,
                          });
 }
 

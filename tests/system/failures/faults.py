@@ -114,8 +114,6 @@ class Faults:
         self.secure.add("anonymous", "read:*", "register:*", "operate:*")
         self.counts, self.spans, self.full_restarts = collections.Counter(), [], 0
         self.paused = set()  # of registries
-        self.pauses = collections.defaultdict(list)  # {registry: the spans of its pauses}
-        self.emptied = []  # the spans in which all registries were replaced by ones without saved files
         with self.span("start"):
             self.registries = [self.start_registry(index, has_data=True) for index in range(3)]
 
@@ -208,8 +206,6 @@ class Faults:
                 self.update_names()
                 self.registries[index] = self.start_registry(index, has_data=True)
             self.full_restarts += len(indexes) == 3 and not self.etcd
-        if len(indexes) == 3 and is_empty:
-            self.emptied.append(self.spans[-1])
 
     def pause(self, indexes, seconds):
         registries = [self.registries[index] for index in indexes]
@@ -219,8 +215,6 @@ class Faults:
                 pauses.enter_context(registry.paused())
             sleep(seconds)
         self.paused.clear()
-        for registry in registries:
-            self.pauses[registry].append(self.spans[-1])
 
     @contextlib.contextmanager
     def cut(self, kind, sides, other_sides):

@@ -73,7 +73,7 @@ BOUNDS = {
     "failing over": TTL,  # a holding member is missing at a current registry after the last fault
     "frozen": TTL + 3,  # a stopped holding member is listed at a current registry
     # Gossiping members at current registries, by docs/reference/failures.md:
-    "gossiping": 60,  # after a partition or a pause, until all list exactly the running members
+    "gossiping": 60,  # after a partition or a member's pause, until all list exactly the running members
     "joining": 2 + 10,  # a new process is missing while the registries learn of it, and probe its id's old address
     "dropped": 3,  # any other running process is missing
     "departing": 10 + 3,  # an ended process is listed, also if a registry that had forgotten it has learned of it again
@@ -749,9 +749,9 @@ class Oracle:
                     self.observe(bound, since, sample, f"{name} at {registry.id} ({view.state})")
 
     def gossip_views(self):
-        """(sample, registry, set of (id, addr), end of its last partition or pause) of the answers that are current.
+        """(sample, registry, set of (id, addr), end of the last partition) of the answers that are current.
 
-        The end is infinite during such a fault. Once gossip has settled after it, the fault no longer counts.
+        The end is infinite during a partition. Once gossip has settled after it, the partition no longer counts.
         """
         for sample in self.world.gossip_samples:
             settled = max((when for when in self.world.settled if when < sample.before), default=None)
@@ -762,9 +762,7 @@ class Oracle:
                 if view.state != "current":
                     continue
                 ends = [
-                    span.end if span.end <= sample.before else math.inf
-                    for span in spans
-                    if span.kind in PARTITIONS or span in self.world.pauses[registry]
+                    span.end if span.end <= sample.before else math.inf for span in spans if span.kind in PARTITIONS
                 ]
                 self.counts["gossip samples without a partition"] += not ends
                 yield sample, registry, view.addrs.items(), max(ends, default=-math.inf)
@@ -777,12 +775,6 @@ class Oracle:
     def check_running_gossipers(self):
         members = [member for member in self.world.history if member.kind in GOSSIPING]
         first = collections.defaultdict(dict)  # for each registry, since when each member has been missing
-        # By docs/reference/failures.md, the other members are missing if a new one joins empty registries first.
-        joined_first = [
-            span.end
-            for span in self.world.emptied
-            if any(span.begin - BOUNDS["joining"] < member.started < span.end + BOUNDS["joining"] for member in members)
-        ]
         for sample, registry, listed, healed in self.gossip_views():
             first[registry] = {
                 member: first[registry].get(member, sample.after)
@@ -790,7 +782,6 @@ class Oracle:
                 if member.started < sample.before and sample.after < member.ending
                 if (member.name, member.addr) not in listed
             }
-            emptied = [when for when in joined_first if when <= sample.after]
             for member, since in first[registry].items():
                 resumed = [span.end for span in member.paused if span.begin <= sample.after]
                 reachable = [
@@ -802,7 +793,7 @@ class Oracle:
                     sample,
                     f"{member.name} of {member.addr} at {registry.id}",
                     gossiping=max([healed, *resumed]),
-                    joining=max([member.started, *reachable, *emptied]),
+                    joining=max([member.started, *reachable]),
                     dropped=since,
                 )
 

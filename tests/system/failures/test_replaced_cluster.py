@@ -3,6 +3,7 @@
 
 import contextlib
 import http.server
+import json
 import tempfile
 import threading
 import time
@@ -35,15 +36,20 @@ def serve(cluster):
     return f"{cluster.ip}:{server.server_port}"
 
 
+def seeds_of(cluster, count):
+    return ",".join(f"{cluster.ip}:{7370 + number}" for number in range(count))
+
+
+def start_registry(cluster, number, seeds):
+    addresses = "-addr", f"{cluster.ip}:{9800 + number}", "-bind", f"{cluster.ip}:{7370 + number}"
+    options = "-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", tempfile.mkdtemp(dir=cluster.dir)
+    return cluster.registry(*addresses, "-registries", seeds, *options, name=f"regfast-{number}")
+
+
 def start_registries(cluster, count, names_all):
     """Unless each `names_all`, the first one starts by itself, and the others join it."""
-    gossips = [f"{cluster.ip}:{7370 + number}" for number in range(count)]
-    registries = []
-    for number, gossip in enumerate(gossips):
-        addresses = "-addr", f"{cluster.ip}:{9800 + number}", "-bind", gossip
-        seeds = "-registries", ",".join(gossips if names_all else gossips[:1])
-        options = "-allow-leases", "-workers", 1, "-busy-poll", 0, "-data-dir", tempfile.mkdtemp(dir=cluster.dir)
-        registries.append(cluster.registry(*addresses, *seeds, *options, name=f"regfast-{number}"))
+    seeds = seeds_of(cluster, count if names_all else 1)
+    registries = [start_registry(cluster, number, seeds) for number in range(count)]
     until(lambda: all(state(registry, "registry-group") == "current" for registry in registries), "all are current")
     return registries
 
@@ -96,6 +102,57 @@ def test_routers_and_watches_keep_their_members(cluster, tmp_path_factory, count
     until(lambda: assert_all_is_kept() or all(state(each, "rooms") == "current" for each in registries))
     assert all(registry.alive("rooms") == set(NAMES) for registry in registries)
     assert_all_is_kept_for(0.5)
+
+
+@pytest.mark.parametrize(
+    "delay",
+    [
+        pytest.param(0, marks=pytest.mark.extended),
+        pytest.param(10, marks=pytest.mark.full),
+        pytest.param(33, marks=pytest.mark.extended),
+        pytest.param(90, marks=pytest.mark.full),
+    ],
+)
+@pytest.mark.parametrize("kind", ["lease", "gossip"])
+def test_the_first_new_registry_starts_before_the_others(cluster, tmp_path_factory, kind, delay):
+    """Leased members return only when it is ready, as through a load balancer. A new member gossips at once."""
+
+    def join(name):
+        if kind == "gossip":
+            return cluster.service(seeds, "rooms", name, serve(cluster))
+        return cluster.leased_service(registries, "rooms", name, serve(cluster), "-ttl", f"{TTL}s")
+
+    def are_right_and_current():
+        assert [router.request("GET", f"/?room={key}")[0] for key in range(5)] == [200] * 5
+        replies = [registry.request("GET", "/v1/groups/rooms") for registry in registries]
+        current = [reply for reply in replies if reply.status != 503 and not reply.getheader("regfast-stale")]
+        for reply in current:
+            assert reply.status == 200
+            assert {member["id"] for member in json.loads(reply.body)["members"] if member.get("in_ring")} >= set(NAMES)
+        return len(current) == 3
+
+    program, seeds = build_proxy(tmp_path_factory.getbasetemp()), seeds_of(cluster, 3)
+    registries = start_registries(cluster, 3, names_all=True)
+    members = [join(name) for name in NAMES]
+    router = Proxies(cluster, program, registries).router().await_ready()
+    until(lambda: all(each.alive("rooms") == set(NAMES) and state(each, "rooms") == "current" for each in registries))
+    with contextlib.ExitStack() as late:
+        for member in members if kind == "lease" else ():
+            late.enter_context(member.paused())
+        for registry in registries:
+            registry.kill()
+        for _ in during(5):  # the members notice it
+            assert router.request("GET", "/?room=a")[0] == 200
+        registries = [start_registry(cluster, 0, seeds)]
+        if kind == "gossip":
+            join("new")
+        for _ in during(delay):
+            are_right_and_current()
+        registries += [start_registry(cluster, number, seeds) for number in (1, 2)]
+        until(lambda: are_right_and_current() or registries[0].request("GET", "/readyz").status == 200)
+        for _ in during(3):
+            are_right_and_current()
+    until(are_right_and_current)
 
 
 @pytest.mark.parametrize("ttl, has_new_member", [(3, False), (6, True)], ids=["short-ttl", "new-member-first"])

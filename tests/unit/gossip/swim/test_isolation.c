@@ -12,7 +12,8 @@ enum { SUSPICION_MS = 4000, ROUND_MS = 1500 };
 static void set_mode(bool holds_failures, bool is_monitoring)
 {
     rf_swim_set_isolation(swim, now_ns,
-                          (struct rf_gossip_isolation){holds_failures, is_monitoring});
+                          (struct rf_gossip_isolation){.holds_failures = holds_failures,
+                                                       .is_monitoring = is_monitoring});
 }
 
 static int setup_registry(void **state)

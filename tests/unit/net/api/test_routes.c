@@ -312,7 +312,7 @@ static void a_group_that_may_exist_is_awaited(void **state)
 {
     (void)state;
     assert_true(rf_member_table_set_freshness(
-        table, (struct rf_freshness){.current_s = RF_WAIT_S_MAX, .may_lack_groups = true}));
+        table, (struct rf_freshness){.current_s = RF_WAIT_S_MAX, .is_warming_up = true}));
     publish();
     assert_has(get("/v1/groups/new"), "started less than 30 s ago");
     assert_string_equal(get("/v1/groups/new?wait=30s"), "");

@@ -85,7 +85,7 @@ static void each_group_waits_for_the_longest_ttl_of_its_running_members(void **s
     assert_string_equal(find(catalog, "unknown", RF_NEED_OWNER), "not_found");
     assert_string_equal(describe(rf_service_list(catalog)), "stale");
 
-    catalog->freshness = (struct rf_freshness){.current_s = RF_WAIT_S_MAX, .may_lack_groups = true};
+    catalog->freshness = (struct rf_freshness){.current_s = RF_WAIT_S_MAX, .is_warming_up = true};
     assert_string_equal(find(catalog, "long", RF_NEED_OWNER), "ok");
     assert_string_equal(find(catalog, "unknown", RF_NEED_OWNER), "unavailable");
     assert_string_equal(describe(rf_service_list(catalog)), "ok");

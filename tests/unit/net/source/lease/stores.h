@@ -53,8 +53,7 @@ static int streams[REGISTRIES_COUNT][REGISTRIES_COUNT];
 static void embedded_open(void)
 {
     for (int at = 0; at < REGISTRIES_COUNT; at++) {
-        const struct rf_leases_config config = {
-            .name = names[at], .run = (uint64_t)at + 1, .allows_leases = true};
+        const struct rf_leases_config config = {.name = names[at], .run = (uint64_t)at + 1};
         embedded[at] = RF_MUST(rf_leases_new(&config, now));
         rf_leases_set_gossip(embedded[at], &(struct rf_leases_gossip){.has_exchanged = true});
         for (int to = 0; to < REGISTRIES_COUNT; to++) {
