@@ -326,3 +326,14 @@ def test_a_host_with_a_preferred_network_and_a_name_that_does_not_resolve(cluste
     name = f"{socket.gethostname()}-8080"
     spring.await_member(registry, "orders", name, member)
     assert registry.members("orders")[name]["addr"] == "198.51.100.1:8080"
+
+
+@spring.both_boots
+def test_a_server_on_loopback_is_not_advertised_to_other_hosts(cluster, boot):
+    spring.built(cluster.build)
+    host = cluster.host()
+    registry = cluster.registry("-allow-leases", host=host)
+    settings = {"regfast.registries": registry.addr, "server.port": 8080, "server.address": "127.0.0.1"}
+    member = spring.start(cluster, boot, "service", settings, host=host)
+    member.wait_for(f"let it listen at {host.ip}:8080, or set the member's address to 127.0.0.1:8080", spring.START_S)
+    assert [each["addr"] for each in until(lambda: registry.members("orders")).values()] == [f"{host.ip}:8080"]
