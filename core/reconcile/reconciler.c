@@ -16,7 +16,6 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
-#include "core/reconcile/private.h"
 #include "core/value/record.h"
 
 RF_COUNTERS_INFO(rf_reconciler_counters_info, RF_RECONCILER_COUNTERS);
@@ -392,7 +391,7 @@ static bool hand_over(struct rf_reconciler *reconciler, uint8_t source, int rank
     return is_replaced;
 }
 
-void rf_reconciler_remove(struct rf_reconciler *reconciler, uint8_t source,
+static void remove_member(struct rf_reconciler *reconciler, uint8_t source,
                           const struct rf_member *reported)
 {
     const char *group = reported->group;
@@ -463,29 +462,11 @@ static bool displace(struct rf_reconciler *reconciler, uint8_t source,
                               rf_member_table_is_drained(reconciler->table, member), false);
 }
 
-bool rf_reconciler_leave_out(struct rf_reconciler *reconciler, uint8_t source,
-                             const struct rf_member *reported, bool is_duplicate)
-{
-    const bool is_known =
-        rf_claims_forget(&reconciler->claims, source, reported->group, reported->id);
-    rf_reconciler_remove(reconciler, source, reported);
-    struct candidate candidate;
-    const struct rf_member *member = &candidate.member;
-    if (convert(reconciler, reported, NULL, &candidate, NULL) < 0) {
-        return true;
-    }
-    if (!is_duplicate && !is_known) {
-        return displace(reconciler, source, member);
-    }
-    return rf_claims_displace(&reconciler->claims, source, member,
-                              rf_member_table_is_drained(reconciler->table, member), is_duplicate);
-}
-
 /* ---- events ---- */
 
 /* Returns false if an allocation failed. */
-bool rf_reconciler_put(struct rf_reconciler *reconciler, uint8_t source,
-                       const struct rf_member *reported, const struct rf_tag_notes *notes)
+static bool put(struct rf_reconciler *reconciler, uint8_t source, const struct rf_member *reported,
+                const struct rf_tag_notes *notes)
 {
     struct rf_error err = {0};
     struct candidate candidate;
@@ -506,18 +487,12 @@ bool rf_reconciler_put(struct rf_reconciler *reconciler, uint8_t source,
     }
     if (code < 0) {
         log_refused(reconciler, reported->id, &err);
-        rf_reconciler_remove(reconciler, source, reported);
+        remove_member(reconciler, source, reported);
     } else if (!rf_member_state_is_running(reported->state)) {
         (void)hand_over(reconciler, source, rank_of(source, reported->state), reported->group,
                         reported->id);
     }
     return true;
-}
-
-bool rf_reconciler_prepare_commit(struct rf_reconciler *reconciler)
-{
-    return rf_imports_review(reconciler) &&
-           rf_member_table_update_panic(reconciler->table, log_panic, reconciler);
 }
 
 /* Returns false if an allocation failed. */
@@ -527,7 +502,7 @@ static bool put_all(struct rf_reconciler *reconciler, uint8_t source,
     bool complete = true;
     for (size_t i = 0; i < event->count; i++) {
         const struct rf_tag_notes *notes = event->notes != NULL ? &event->notes[i] : NULL;
-        complete = rf_reconciler_put(reconciler, source, event->members[i], notes) && complete;
+        complete = put(reconciler, source, event->members[i], notes) && complete;
     }
     return complete;
 }
@@ -580,15 +555,9 @@ static bool change_owner(struct rf_reconciler *reconciler, const char *group,
     return true;
 }
 
-void rf_reconciler_review_owners(struct rf_reconciler *reconciler)
-{
-    (void)rf_imports_review(reconciler); /* rf_reconciler_prepare_commit repeats what fails */
-    rf_claims_visit_winners(&reconciler->claims, reconciler->table, request_snapshot, reconciler);
-}
-
-enum rf_standing rf_reconciler_standing(struct rf_reconciler *reconciler,
-                                        const struct rf_member *reported,
-                                        const struct rf_tag_notes *notes)
+static enum rf_standing standing_of(struct rf_reconciler *reconciler,
+                                    const struct rf_member *reported,
+                                    const struct rf_tag_notes *notes)
 {
     struct candidate candidate;
     if (convert(reconciler, reported, notes, &candidate, NULL) < 0) {
@@ -598,13 +567,13 @@ enum rf_standing rf_reconciler_standing(struct rf_reconciler *reconciler,
                           rf_member_table_is_drained(reconciler->table, &candidate.member));
 }
 
-bool rf_reconciler_take_group(struct rf_reconciler *reconciler, const struct rf_member *reported,
-                              const struct rf_tag_notes *notes)
+static bool take_group(struct rf_reconciler *reconciler, const struct rf_member *reported,
+                       const struct rf_tag_notes *notes)
 {
     const char *group = reported->group;
     return rf_claims_owner(&reconciler->claims, group) == RF_CLAIM_NONE ||
            !rf_claims_outranks(&reconciler->claims, reconciler->table, group, RF_CLAIM_NONE,
-                               rf_reconciler_standing(reconciler, reported, notes)) ||
+                               standing_of(reconciler, reported, notes)) ||
            change_owner(reconciler, group, RF_CLAIM_NONE, false);
 }
 
@@ -619,8 +588,7 @@ static bool take_groups(struct rf_reconciler *reconciler, const struct rf_source
         const struct rf_tag_notes *notes = event->notes != NULL ? &event->notes[i] : NULL;
         if (member->group != NULL) {
             rf_imports_touch(&reconciler->imports, member->group);
-            complete &= event->kind == RF_SOURCE_REMOVE ||
-                        rf_reconciler_take_group(reconciler, member, notes);
+            complete &= event->kind == RF_SOURCE_REMOVE || take_group(reconciler, member, notes);
         }
     }
     return complete;
@@ -637,7 +605,7 @@ static bool claim_group(struct rf_reconciler *reconciler, uint8_t source,
     struct rf_tree_cursor cursor = rf_tree_select(group->members, rf_slice("", 0), 0);
     for (const struct rf_member *member;
          standing != RF_STANDING_HEALTHY && (member = rf_tree_next(&cursor)) != NULL;) {
-        const enum rf_standing own = rf_reconciler_standing(reconciler, member, NULL);
+        const enum rf_standing own = standing_of(reconciler, member, NULL);
         standing = MAX(standing, own);
     }
     rf_claims_forget(&reconciler->claims, source, group->name, NULL);
@@ -663,7 +631,7 @@ static bool put_changes(struct rf_reconciler *reconciler, uint8_t source,
         const struct rf_member *record =
             rf_tree_find(group->members, rf_slice_text(group->changed[i]), NULL);
         if (record != NULL) {
-            complete &= rf_reconciler_put(reconciler, source, record, NULL);
+            complete &= put(reconciler, source, record, NULL);
         } else {
             (void)rf_member_table_remove(reconciler->table, group->name, group->changed[i]);
         }
@@ -683,7 +651,7 @@ static bool put_whole_group(struct rf_reconciler *reconciler, uint8_t source,
     bool complete = true;
     rf_member_table_mark(reconciler->table);
     RF_TREE_EACH(struct rf_member, record, group->members) {
-        complete &= rf_reconciler_put(reconciler, source, record, NULL);
+        complete &= put(reconciler, source, record, NULL);
     }
     if (complete &&
         rf_claims_owner(&reconciler->claims, group->name) == claim_of(reconciler, source)) {
@@ -723,6 +691,92 @@ static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
                                      .fencing_token = complete ? group->fencing_token : 0});
     }
     return complete;
+}
+
+/* ---- imported members: see struct rf_imports_target ---- */
+
+static bool put_import(void *context, const struct rf_member *record)
+{
+    struct rf_reconciler *reconciler = context;
+    const uint8_t source = reconciler->imports.source;
+    rf_claims_forget(&reconciler->claims, source, record->group, record->id);
+    return take_group(reconciler, record, NULL) && put(reconciler, source, record, NULL);
+}
+
+static void remove_import(void *context, const struct rf_member *record)
+{
+    struct rf_reconciler *reconciler = context;
+    remove_member(reconciler, reconciler->imports.source, record);
+}
+
+static bool leave_out_import(void *context, const struct rf_member *record, bool is_duplicate)
+{
+    struct rf_reconciler *reconciler = context;
+    const uint8_t source = reconciler->imports.source;
+    const bool is_known = rf_claims_forget(&reconciler->claims, source, record->group, record->id);
+    remove_member(reconciler, source, record);
+    struct candidate candidate;
+    const struct rf_member *member = &candidate.member;
+    if (convert(reconciler, record, NULL, &candidate, NULL) < 0) {
+        return true;
+    }
+    if (!is_duplicate && !is_known) {
+        return displace(reconciler, source, member);
+    }
+    return rf_claims_displace(&reconciler->claims, source, member,
+                              rf_member_table_is_drained(reconciler->table, member), is_duplicate);
+}
+
+static enum rf_standing standing_of_import(void *context, const struct rf_member *record)
+{
+    return standing_of(context, record, NULL);
+}
+
+static struct rf_imports_target target_of(struct rf_reconciler *reconciler)
+{
+    return (struct rf_imports_target){.table = reconciler->table,
+                                      .claims = &reconciler->claims,
+                                      .context = reconciler,
+                                      .put = put_import,
+                                      .remove = remove_import,
+                                      .leave_out = leave_out_import,
+                                      .standing = standing_of_import};
+}
+
+static bool apply_group(struct rf_reconciler *reconciler, uint8_t source,
+                        const struct rf_group_event *group)
+{
+    struct rf_reconciler_source *state = &reconciler->sources[source];
+    bool complete;
+    if (is_import(state)) {
+        const struct rf_imports_target target = target_of(reconciler);
+        reconciler->imports.source = source;
+        complete = rf_imports_apply(&reconciler->imports, &target, group, state->has_lost_event);
+    } else {
+        complete = put_group(reconciler, source, group);
+    }
+    state->has_lost_event |= !complete;
+    return complete;
+}
+
+static bool review_imports(struct rf_reconciler *reconciler)
+{
+    const struct rf_imports_target target = target_of(reconciler);
+    return rf_imports_review(&reconciler->imports, &target);
+}
+
+/* ---- a round ---- */
+
+void rf_reconciler_review_owners(struct rf_reconciler *reconciler)
+{
+    (void)review_imports(reconciler); /* rf_reconciler_prepare_commit repeats what fails */
+    rf_claims_visit_winners(&reconciler->claims, reconciler->table, request_snapshot, reconciler);
+}
+
+bool rf_reconciler_prepare_commit(struct rf_reconciler *reconciler)
+{
+    return review_imports(reconciler) &&
+           rf_member_table_update_panic(reconciler->table, log_panic, reconciler);
 }
 
 static bool apply_snapshot(struct rf_reconciler *reconciler, uint8_t source,
@@ -775,16 +829,11 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
         rf_imports_touch(&reconciler->imports, event->mark.group);
         rf_claims_note_mark(&reconciler->claims, &event->mark);
         return rf_member_table_put_mark(reconciler->table, &event->mark);
-    case RF_SOURCE_GROUP: {
-        struct rf_reconciler_source *state = &reconciler->sources[source];
-        const bool complete = is_import(state) ? rf_imports_apply(reconciler, source, event->group)
-                                               : put_group(reconciler, source, event->group);
-        state->has_lost_event |= !complete;
-        return complete;
-    }
+    case RF_SOURCE_GROUP:
+        return apply_group(reconciler, source, event->group);
     case RF_SOURCE_REMOVE:
         for (size_t i = 0; i < event->count; i++) {
-            rf_reconciler_remove(reconciler, source, event->members[i]);
+            remove_member(reconciler, source, event->members[i]);
         }
         break;
     }
