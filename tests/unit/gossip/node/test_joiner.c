@@ -85,6 +85,20 @@ static void hear_alive(uint64_t now_ns, const char *name, unsigned last, uint32_
     hear(now_ns, &message);
 }
 
+static void hear_registry(uint64_t now_ns, const char *name, unsigned last)
+{
+    static const char tags[] = "\xff\x81\xa5"
+                               "group\xae"
+                               "registry-group";
+    struct rf_message message = {.type = RF_MESSAGE_ALIVE,
+                                 .alive = {.incarnation = 1,
+                                           .node = rf_slice_text(name),
+                                           .address = address_of(last),
+                                           .meta = rf_slice_text(tags)}};
+    memcpy(message.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
+    hear(now_ns, &message);
+}
+
 static void hear_dead(uint64_t now_ns, const char *name)
 {
     struct rf_message message = {
@@ -222,7 +236,7 @@ static void a_seed_that_went_is_found_soon_after_its_return(void **state)
     begin(two_seeds, 2, 0);
     assert_int_equal(wait_for_try(1), S);
     hear_alive(S, "n1", 1, 1);
-    hear_alive(S, "n2", 2, 1);
+    hear_registry(S, "n2", 2);
     answer(S, 0, 1, 0);
     answer(S, 1, 2, 0);
     hear_dead(S, "n1");
@@ -245,6 +259,34 @@ static void a_seed_that_went_is_found_soon_after_its_return(void **state)
     assert_uint_in_range(joiner.tries_count - tries_count, 100, 200);
     hear_alive(before_ns, "n1", 1, 2); /* another node has found it */
     assert_true(is_quiet(before_ns));
+}
+
+static void without_a_registry_a_seed_is_tried_every_second_even_if_it_is_silent(void **state)
+{
+    (void)state;
+    begin(one_seed, 1, 0);
+    assert_int_equal(wait_for_try(0), S);
+    hear_registry(S, "registry", 1);
+    hear_alive(S, "service", 2, 1);
+    answer(S, 0, 1, 0);
+    assert_true(is_quiet(S));
+
+    uint64_t before_ns = joiner.now_ns; /* the seed has just been checked */
+    hear(before_ns, &(struct rf_message){.type = RF_MESSAGE_SUSPECT,
+                                         .suspect = {.incarnation = 1,
+                                                     .node = rf_slice_text("registry"),
+                                                     .from = rf_slice_text("service")}});
+    const struct rf_address address = address_of(1);
+    rf_joiner_suspected(&joiner, before_ns, &address);
+    assert_uint_in_range(next_tick_ns() - before_ns, 0, S / 10);
+    while (before_ns < 900 * S) {
+        const uint64_t tries_count = joiner.tries_count;
+        const uint64_t now_ns = wait_for_try(0);
+        assert_int_equal(joiner.tries_count, tries_count + 1);
+        assert_uint_in_range(now_ns - before_ns, 0, S * 5 / 4);
+        end_exchanges(now_ns); /* the joiner gets no result */
+        before_ns = now_ns;
+    }
 }
 
 static void a_seed_that_answers_while_it_leaves_is_tried_until_it_is_back(void **state)
@@ -557,6 +599,7 @@ int main(void)
         CASE(a_silent_seed_keeps_no_other_from_being_tried_again),
         CASE(a_seed_that_has_not_worked_is_tried_on_after_others_did),
         CASE(a_seed_that_went_is_found_soon_after_its_return),
+        CASE(without_a_registry_a_seed_is_tried_every_second_even_if_it_is_silent),
         CASE(a_seed_that_answers_while_it_leaves_is_tried_until_it_is_back),
         CASE(a_seed_that_was_leaving_when_we_joined_is_tried_until_it_is_back),
         CASE(a_seed_that_answers_elsewhere_is_called_seldom_and_soon_when_it_may_have_gone),
