@@ -8,6 +8,7 @@
 #include "core/wire/wire.h"
 
 enum {
+    STATUS_OFFSET = 5,    /* of the status in a header; two zero bytes follow it */
     ID_OFFSET = 8,        /* of the request id in a header */
     TEXT_LINE_MAX = 1024, /* for Redis and memcached; longer than any error message */
     HTTP_HEAD_MAX = 1024, /* the registry and nginx send less than 200 bytes */
@@ -168,7 +169,7 @@ static void classify(struct reader *reader, const struct rf_wire_header *header,
     const enum rf_wire_op op = op_of(&reader->workload->config);
     if (has_ids && header->request_id != reader->position) {
         note(reader, &totals->wrong, "the reply has another request id", "", 0);
-    } else if (header->status != RF_WIRE_OK) {
+    } else if (!rf_wire_is_answer(header->status)) {
         note(reader, &totals->refused, "refused: ", payload, header->payload_size);
     } else if (header->op != op || header->payload_size < 8) {
         note(reader, &totals->wrong, "the reply has another operation", "", 0);
@@ -226,7 +227,9 @@ static size_t skip_right_matches(struct reader *reader, const uint8_t *data, siz
     size_t at = 0;
     while (left > 0) {
         const struct rf_bench_answer *answer = rf_bench_oracle_answer(oracle, position);
-        if (size - at < answer->size || load64(data + at) != load64(answer->bytes) ||
+        if (size - at < answer->size || memcmp(data + at, answer->bytes, STATUS_OFFSET) != 0 ||
+            !rf_wire_is_answer(data[at + STATUS_OFFSET]) ||
+            rf_load_le16(data + at + STATUS_OFFSET + 1) != 0 ||
             rf_load_le32(data + at + ID_OFFSET) != (position & oracle->id_mask) ||
             !is_equal(data + at + ENTRY_OFFSET, answer->bytes + ENTRY_OFFSET,
                       answer->size - ENTRY_OFFSET)) {
