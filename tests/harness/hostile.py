@@ -31,7 +31,7 @@ def start_registry(cluster, *options, **process_options):
     """With one worker, and with OWNER in the group "web"."""
     # The address sanitizer would keep 256 MiB of freed memory.
     env = {"ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":quarantine_size_mb=2"}
-    registry = cluster.registry("-workers", "1", *options, env=env, **process_options)
+    registry = cluster.registry("-workers", "1", *options, env=env, warm=True, **process_options)
     registry.service("web", "web-1", "10.0.0.1:80")
     return registry
 

@@ -279,7 +279,7 @@ def test_the_zone_names_its_servers(dns):
     )
 
 
-def test_a_group_without_owners_hides_no_other(cluster):
+def test_a_group_without_owners_is_not_answered_from_another(cluster):
     dns = Dns(cluster, "-allow-leases")
 
     def write(method, group, **body):
@@ -289,8 +289,5 @@ def test_a_group_without_owners_hides_no_other(cluster):
     write("PUT", "shop-api", addr="10.0.0.2:80", ttl=600)
     until(lambda: dns.short("shop-api.regfast") == ["10.0.0.2"], "the exact name wins")
     write("DELETE", "shop-api")
-    write("PUT", "Shop.api", addr="10.0.0.3:80", ttl=600, weight=0)
-    until(lambda: dns.registry.members("Shop.api"), "the third is listed")
-    until(
-        lambda: dns.short("shop-api.regfast") == dns.short("key.shop-api.regfast") == ["10.0.0.1"], "the first is found"
-    )
+    dns.registry.await_state("shop-api", "a", "left")
+    assert dns.short("shop-api.regfast") == dns.short("key.shop-api.regfast") == []

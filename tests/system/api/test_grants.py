@@ -441,7 +441,7 @@ def test_a_token_in_plaintext_is_accepted_only_from_loopback(cluster):
     ],
 )
 def test_on_loopback_a_page_of_another_site_cannot_read(cluster, host, status):
-    registry = cluster.registry("-http-hosts", "registry.example")
+    registry = cluster.registry("-http-hosts", "registry.example", warm=True)
     for path in "/v1/groups", "/", "/metrics", "/members?group=web":
         assert registry.request("GET", path, headers={"Host": host}).status == status
     assert registry.request("GET", "/livez", headers={"Host": host}).status == 200

@@ -64,7 +64,7 @@ def assert_status(result, code, pattern="."):
 
 @pytest.fixture(scope="module")
 def registry(module_cluster):
-    registry = module_cluster.registry(*NO_PROBES, "-placement", "crc32")
+    registry = module_cluster.registry(*NO_PROBES, "-placement", "crc32", warm=True)
     registry.service("emptied", "emptied-1", "10.0.2.1:80").stop()
     registry.await_state("emptied", "emptied-1", "left")
     announce(registry, [("zoned", "zoned-1", "10.0.4.1:80")], zone="a")
@@ -505,10 +505,10 @@ class TestLife:
             assert time.monotonic() - started > JOIN_WAIT_S, result
 
     def test_a_registry_that_has_not_joined_is_unavailable(self, clients, cluster):
-        seed = cluster.registry(*NO_PROBES, name="seed")
+        seed = cluster.registry(*NO_PROBES, name="seed", warm=True)
         announce(seed, ONE)
         with seed.paused():
-            own = cluster.registry(*NO_PROBES, join=seed)
+            own = cluster.registry(*NO_PROBES, join=seed, warm=True)
             channels = clients.all_channels(cluster, own.addr)
             by_json = clients.channel(cluster, "connect-node", own.addr, connect="json", http="1.1")
             healths = [channel.start(HEALTH + "Watch", {}) for channel in channels]

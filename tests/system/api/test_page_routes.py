@@ -9,7 +9,7 @@ pytestmark = pytest.mark.threads
 
 @pytest.fixture
 def registry(cluster):
-    return cluster.registry("-workers", "2")
+    return cluster.registry("-workers", "2", warm=True)
 
 
 def digests(registry):

@@ -271,7 +271,7 @@ def start_curl(cluster, target, *arguments):
 
 
 def test_polls_and_streams_outlast_time_limits_hear_of_a_member_and_end_with_the_registry(cluster):
-    registry = cluster.registry("-stall-timeout", "1s")
+    registry = cluster.registry("-stall-timeout", "1s", warm=True)
     absent = registry.get("/v1/groups")["version"][:17] + "0"
     polls = start_curl(cluster, f"{registry.addr}/v1/match/web/k?since={absent}&wait=5m")
     streams = start_curl(cluster, f"{registry.addr}/v1/groups/web", "-H", "Accept: text/event-stream")

@@ -278,7 +278,7 @@ def test_what_is_missing_is_named(build, cluster):
     refuses(4, "127.0.0.1:1", *command, "load", "-s", "127.0.0.1:1")
     refuses(1, "nothing-here", *command, "compare", "--registry", cluster.dir / "nothing-here")
     refuses(1, "threads", *command, "ceiling", "--connections", "1", "--threads", "2")
-    refuses(1, "web", *command, "load", "-s", cluster.registry().addr)
+    refuses(1, "web", *command, "load", "-s", cluster.registry(warm=True).addr)
     refuses(
         1, "io_uring", build.dir / "tests/without_uring", *command, "ceiling", "--io", "uring", "--server-cpu", "none"
     )
@@ -566,7 +566,7 @@ def test_client_prints_a_table_for_a_secured_registry(bench, cluster):
 def test_client_names_what_is_wrong(build, cluster):
     client = build.regfast, "bench", "client", "-duration", "600s", "-s"
     refuses(4, "127.0.0.1:1", *client, "127.0.0.1:1")
-    refuses(1, "select one with -group", *client, cluster.registry().addr)
+    refuses(1, "select one with -group", *client, cluster.registry(warm=True).addr)
     refuses(
         1,
         "not the member that the local ring gives",
