@@ -341,8 +341,8 @@ class Cluster:
         `options` override the defaults. `name` is its id: registry-1, registry-2 and so on. `join` is a Registry to use
         as seed. `wrapper` is a command that executes the registry. Without `free_ports` it has the default ports, on all addresses.
         With a `lease_store` and `awaits_etcd`, it also waits until the registry has read etcd.
-        With `warm`, it skips the 30 s in which a new registry denies no group, and in which a group with the
-        exclusive handover starts more slowly. `again` starts an ordinary registry.
+        With `warm`, it skips the 30 s in which a new registry denies no group, its first gossiping members are stale,
+        and a group with the exclusive handover starts more slowly. `again` starts an ordinary registry.
         """
         name = name or f"registry-{len(self._registries) + 1}"
         options = override((*QUICK_STOP, *(("-registries", join.gossip) if join else ())), options)

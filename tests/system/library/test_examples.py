@@ -62,7 +62,7 @@ def test_the_examples_find_a_service_that_answers_http(build, cluster):
 
 @pytest.fixture(scope="module")
 def registry(module_cluster):
-    return module_cluster.registry()
+    return module_cluster.registry(warm=True)
 
 
 @pytest.mark.parametrize(

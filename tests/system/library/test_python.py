@@ -35,7 +35,7 @@ KEYS = [f"user-{number}" for number in range(3000)]
 
 @pytest.fixture
 def registry(cluster):
-    registry = cluster.registry("-addr", cluster.ip)
+    registry = cluster.registry("-addr", cluster.ip, warm=True)
     registry.await_alive(registry.id)
     return registry
 

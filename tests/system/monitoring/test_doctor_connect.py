@@ -22,6 +22,7 @@ def unreachable(findings):
     return {(one["subject"], one["member"]): one["problem"] for one in findings if one["check"] == "unreachable_member"}
 
 
+@pytest.mark.data_dirs
 def test_each_member_that_refuses_is_named_until_it_is_drained(cluster, registry):
     listener = cluster.enter(socket.create_server(("127.0.0.1", 0)))
     port, closed = listener.getsockname()[1], f"127.0.0.1:{cluster.reserve_port()}"

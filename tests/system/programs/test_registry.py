@@ -272,7 +272,7 @@ def test_serves_until_sigterm(cluster, engine):
 @pytest.mark.both_engines
 def test_answers_what_it_has_received_if_stopped_under_load(build, cluster):
     for _ in range(3):
-        registry = cluster.registry("-workers", 2)
+        registry = cluster.registry("-workers", 2, warm=True)
         registry.service("web", "web-1", "10.0.0.1:80")
         run(build.dir / "tests/stop_in_load", registry.addr, registry.pid, "web", "web-1")
         assert registry.wait() == 0
