@@ -130,6 +130,9 @@ struct rf_gossip_config {
      * the node shuts down instead of joining, and sets `refusal` in its status. It joins anyway if
      * this function returns true by then. Called on the gossip thread. */
     bool (*is_established)(void *context);
+    /* Required with `is_established`, whose context it gets. Until it returns true, the node also
+     * shuts down if it has joined only other new registries, and then finds such a cluster. */
+    bool (*has_had_members)(void *context);
     void *is_established_context;
 };
 

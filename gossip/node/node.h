@@ -94,10 +94,12 @@ enum { RF_KEY_JOBS_MAX = RF_SERF_KEY_REQUESTS_MAX + 4 /* plus a few reloads */ }
 /* See placement_check.c. Zeroed: nothing is checked. */
 struct rf_placement_check {
     bool (*is_established)(void *context);
+    bool (*has_had_members)(void *context);
     void *context;
     bool is_pending; /* no list of other nodes has arrived yet */
     uint64_t started_ns;
     uint64_t seeds_end_ns; /* until then, the replies of further seeds are judged too */
+    bool is_empty;         /* it has joined other nodes, but has had no members to look up */
 };
 
 struct rf_gossip {

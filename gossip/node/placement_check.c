@@ -4,6 +4,9 @@
  *
  * The registry starts hidden, and judges the first member list before it merges that list. So the
  * cluster never learns of a registry that is refused, and the registry has no members to look up.
+ *
+ * New registries may find each other first, and their other seeds much later. So until a registry
+ * has had members, it goes on previewing its joins, and judges each other cluster that has some.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -19,11 +22,20 @@
  * seeds, and are then answered, because their senders may be the only way into the cluster. */
 #define CONTACT_WAIT_NS RF_S
 
+static bool is_running(const struct rf_push_node_state *node)
+{
+    return node->state == RF_NODE_ALIVE || node->state == RF_NODE_SUSPECT;
+}
+
+static bool is_registry(const struct rf_push_node_state *node)
+{
+    return rf_slice_equal_text(rf_tags_value(node->meta, "group"), RF_REGISTRY_GROUP);
+}
+
 /* Returns the default placement of a running registry, or an empty slice for any other node. */
 static struct rf_slice placement_of(const struct rf_push_node_state *node, bool *ret_is_go)
 {
-    if ((node->state != RF_NODE_ALIVE && node->state != RF_NODE_SUSPECT) ||
-        !rf_slice_equal_text(rf_tags_value(node->meta, "group"), RF_REGISTRY_GROUP)) {
+    if (!is_running(node) || !is_registry(node)) {
         return rf_slice(NULL, 0);
     }
     const struct rf_slice placement = rf_tags_value(node->meta, RF_PLACEMENT_TAG);
@@ -85,6 +97,28 @@ static bool is_trying_a_seed(const struct rf_gossip *gossip)
     return false;
 }
 
+/* Unlike a registry that is alone, such a cluster is no newcomer. */
+static bool is_other_cluster_with_members(const struct rf_gossip *gossip, struct rf_slice list)
+{
+    bool has_members = false;
+    struct rf_push_node_state node;
+    for (struct rf_unpacker nodes = rf_unpacker(list); rf_stream_next_node(&nodes, &node, NULL);) {
+        if (is_running(&node) && rf_slice_equal_text(node.name, gossip->name)) {
+            return false;
+        }
+        has_members |= is_running(&node) && !is_registry(&node);
+    }
+    return has_members;
+}
+
+static bool is_still_empty(struct rf_gossip *gossip)
+{
+    struct rf_placement_check *check = &gossip->placement_check;
+    check->is_empty = check->is_empty && !check->has_had_members(check->context);
+    rf_serf_preview_joins(gossip->serf, check->is_empty);
+    return check->is_empty;
+}
+
 int rf_driver_check_placement(struct rf_gossip *gossip, uint64_t now_ns,
                               const struct rf_stream_result *result)
 {
@@ -97,10 +131,14 @@ int rf_driver_check_placement(struct rf_gossip *gossip, uint64_t now_ns,
         check->is_pending = false;
         if (!check->is_established(check->context)) {
             check->seeds_end_ns = now_ns + OTHER_SEEDS_WAIT_NS;
+            check->is_empty = true;
+            rf_serf_preview_joins(gossip->serf, true);
             return judge(gossip, list, &gossip->refusal);
         }
-    } else if (gossip->refusal.code == 0 && now_ns < check->seeds_end_ns &&
-               result->type == RF_STREAM_RESULT_DONE && is_trying_a_seed(gossip)) {
+    } else if (gossip->refusal.code == 0 && result->type == RF_STREAM_RESULT_DONE &&
+               is_trying_a_seed(gossip) &&
+               ((is_still_empty(gossip) && is_other_cluster_with_members(gossip, list)) ||
+                now_ns < check->seeds_end_ns)) {
         return judge(gossip, list, &gossip->refusal);
     }
     return gossip->refusal.code == -EPERM ? -EPERM : 0;

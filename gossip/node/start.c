@@ -268,6 +268,7 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
     gossip->checks_weight = config->checks_weight;
     gossip->placement_check =
         (struct rf_placement_check){.is_established = config->is_established,
+                                    .has_had_members = config->has_had_members,
                                     .context = config->is_established_context,
                                     .is_pending = config->is_established != NULL,
                                     .started_ns = rf_clock_boot_ns()};

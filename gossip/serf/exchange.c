@@ -176,10 +176,13 @@ static void push_pull_done(struct rf_serf *serf, const struct rf_swim_exchange *
 /* Continues an exchange that has just ended with the push/pull proper. */
 static void push_pull_after(struct rf_serf *serf, const struct rf_swim_exchange *ended)
 {
-    if (rf_swim_push_pull(serf->swim, serf->now_ns, &ended->address, rf_slice(NULL, 0),
-                          ended->purpose, ended->join_id) == 0) {
+    const uint64_t id = rf_swim_push_pull(serf->swim, serf->now_ns, &ended->address,
+                                          rf_slice(NULL, 0), ended->purpose, ended->join_id);
+    if (id == 0) {
         push_pull_done(serf, ended, RF_ELIMIT, "too many streams", NULL);
+        return;
     }
+    rf_swim_exchange_find(serf->swim, id)->follows_preview = ended->is_preview;
 }
 
 /* The peer replied to our empty list, and does not know this node yet. */
@@ -218,7 +221,7 @@ static void exchange_done(struct rf_serf *serf, uint64_t exchange_id, int code, 
                is_own_state(serf, reply)) {
         code = rf_error_set(&err, -ELOOP, "the address is this node's own");
     } else if (code == 0 && reply != NULL && reply->type == RF_MESSAGE_PUSH_PULL) {
-        if (exchange_id <= serf->last_preview_id) {
+        if (exchange.is_preview) {
             preview_done(serf, &exchange);
             return;
         }
@@ -319,4 +322,9 @@ bool rf_serf_is_hidden(const struct rf_serf *serf)
 void rf_serf_show(struct rf_serf *serf)
 {
     serf->is_hidden = false;
+}
+
+void rf_serf_preview_joins(struct rf_serf *serf, bool is_on)
+{
+    serf->previews_joins = is_on;
 }

@@ -213,10 +213,9 @@ struct rf_serf {
 
     /* This node's name. */
     struct rf_name_conflict conflict;
-    /* A "preview" is a push/pull that gets a peer's members without announcing this node. The
-     * push/pulls up to this exchange id were previews. */
-    uint64_t last_preview_id;
 
+    /* A "preview" is a push/pull that gets a peer's members without announcing this node. */
+    bool previews_joins;
     bool is_hidden;                /* this node only previews the cluster, until rf_serf_show */
     bool is_waiting;               /* another node holds our name: query/name_wait.c */
     struct rf_address name_holder; /* the address of the node that holds our name */

@@ -155,6 +155,9 @@ RF_NODISCARD int rf_serf_join(struct rf_serf *serf, uint64_t now_ns,
 bool rf_serf_is_hidden(const struct rf_serf *serf);
 void rf_serf_show(struct rf_serf *serf);
 
+/* Whether each join begins with a preview even after rf_serf_show. */
+void rf_serf_preview_joins(struct rf_serf *serf, bool is_on);
+
 /*
  * Starts a graceful leave, which takes 1 to 12 s (2 to 3 s in a small LAN cluster) and ends with
  * RF_OUTPUT_LEFT. Keep driving the node until then. Returns 0 if it has already left.

@@ -205,6 +205,8 @@ struct rf_swim_exchange {
     struct rf_address address;
     uint64_t deadline_ns;
     bool is_name_check; /* the ping that precedes a push/pull with a named node */
+    bool is_preview;    /* these two belong to the Serf layer: see rf_serf_is_hidden */
+    bool follows_preview;
 };
 
 /* Registers a push/pull with `address` and emits RF_SWIM_EVENT_PUSH_PULL, on which the Serf layer
@@ -216,6 +218,9 @@ struct rf_swim_exchange {
 uint64_t rf_swim_push_pull(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *address,
                            struct rf_slice name, enum rf_exchange_purpose purpose,
                            uint64_t join_id);
+
+/* Returns an exchange that is in flight, or NULL. */
+struct rf_swim_exchange *rf_swim_exchange_find(struct rf_swim *swim, uint64_t exchange_id);
 
 /* Returns the id of an exchange that is past its deadline, or 0. */
 uint64_t rf_swim_exchange_expired(const struct rf_swim *swim, uint64_t now_ns);

@@ -104,10 +104,11 @@ struct rf_reconciler_thread {
     uint64_t commit_at_ns;       /* earliest retry of a failed commit; 0: the last one succeeded */
     uint64_t retry_groups_at_ns; /* earliest retry of the groups for which memory ran out */
     _Atomic(uint64_t) published_ns; /* see struct rf_reconciler_progress */
-    _Atomic(uint64_t) ready_ns;     /* see struct rf_reconciler_progress */
-    atomic_bool is_stalled;         /* rf_catalog.is_stalled points to this flag */
-    bool has_retired_catalog;       /* a replaced catalog is not freed yet */
-    struct rf_ring_progress rings;  /* the result of the last update_rings */
+    atomic_bool has_had_members;
+    _Atomic(uint64_t) ready_ns;    /* see struct rf_reconciler_progress */
+    atomic_bool is_stalled;        /* rf_catalog.is_stalled points to this flag */
+    bool has_retired_catalog;      /* a replaced catalog is not freed yet */
+    struct rf_ring_progress rings; /* the result of the last update_rings */
     struct builder builders[BUILDERS_COUNT];
     uint64_t job_at_ns;  /* earliest retry of a failed job */
     uint64_t trim_at_ns; /* when to return free memory to the kernel; 0: not needed */
@@ -434,6 +435,9 @@ static bool commit(struct rf_reconciler_thread *thread)
            "catalog version=%llu digest=%016llx groups=%zu members=%zu alive=%zu",
            (unsigned long long)catalog->version, (unsigned long long)catalog->digest,
            catalog->groups_count, catalog->members_count, catalog->in_ring_count);
+    if (catalog->groups_count > 1) {
+        atomic_store(&thread->has_had_members, true);
+    }
     announce(thread, catalog);
     return ret == 0;
 }
@@ -727,6 +731,11 @@ rf_reconciler_thread_progress(const struct rf_reconciler_thread *thread)
     return (struct rf_reconciler_progress){.round_ns = atomic_load(&thread->loop.progress_ns),
                                            .published_ns = atomic_load(&thread->published_ns),
                                            .ready_ns = atomic_load(&thread->ready_ns)};
+}
+
+bool rf_reconciler_thread_has_had_members(const struct rf_reconciler_thread *thread)
+{
+    return atomic_load(&thread->has_had_members);
 }
 
 void rf_reconciler_thread_set_stalled(struct rf_reconciler_thread *thread, bool is_stalled)

@@ -80,6 +80,9 @@ struct rf_reconciler_progress {
 struct rf_reconciler_progress
 rf_reconciler_thread_progress(const struct rf_reconciler_thread *thread);
 
+/* Whether any catalog has had a group besides that of the registries. Threads: any. */
+bool rf_reconciler_thread_has_had_members(const struct rf_reconciler_thread *thread);
+
 /* Sets the result of rf_catalog_is_stalled. The caller then wakes the readers. Threads: any. */
 void rf_reconciler_thread_set_stalled(struct rf_reconciler_thread *thread, bool is_stalled);
 

@@ -32,6 +32,12 @@ static bool is_established(void *context)
     return !is_unavailable && !atomic_load(&placement->had_other);
 }
 
+static bool has_had_members(void *context)
+{
+    const struct rf_registry_placement *placement = context;
+    return rf_reconciler_thread_has_had_members(placement->reconciler);
+}
+
 void rf_registry_placement_prepare(struct rf_registry_placement *placement,
                                    const struct rf_registry_config *config,
                                    struct rf_gossip_config *gossip)
@@ -45,6 +51,7 @@ void rf_registry_placement_prepare(struct rf_registry_placement *placement,
                      faccessat(placement->data_dir_fd, FILE_NAME, F_OK, 0) == 0);
     if (!is_established(placement)) {
         gossip->is_established = is_established;
+        gossip->has_had_members = has_had_members;
         gossip->is_established_context = placement;
     }
 }

@@ -10,13 +10,15 @@
 
 #include <stdatomic.h>
 
+#include "net/reconcile/thread.h"
 #include "net/source/lease/source.h"
 #include "tools/registry/config.h"
 
-/* The caller sets the first two fields, which are borrowed, and zeroes the last. */
+/* The caller sets the first three fields, which are borrowed, and zeroes the last. */
 struct rf_registry_placement {
     int data_dir_fd; /* -1: there is none */
     struct rf_lease_source *leases;
+    const struct rf_reconciler_thread *reconciler;
     atomic_bool had_other; /* the last run had another placement, and this one has not joined yet */
 };
 

@@ -210,6 +210,7 @@ static int start_gossip(struct rf_registry *registry, struct rf_error *err)
     gossip_config.on_peer_stream_context = registry->leases;
     registry->placement.data_dir_fd = registry->data_dir.fd;
     registry->placement.leases = registry->leases;
+    registry->placement.reconciler = registry->reconciler;
     rf_registry_placement_prepare(&registry->placement, config, &gossip_config);
     int ret = rf_gossip_start(&gossip_config, &registry->gossip, err);
     if (ret == -EXDEV) { /* a seed is on another host */

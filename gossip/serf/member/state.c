@@ -362,7 +362,6 @@ static void open_preview(struct rf_serf *serf, const struct rf_swim_event *due)
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     int size = rf_push_pull_header_encode(&(struct rf_push_pull_header){0}, &packer);
     RF_ASSERT(size > 0);
-    serf->last_preview_id = due->exchange_id;
     put_exchange(serf, due, rf_packer_slice(&packer));
 }
 
@@ -383,7 +382,11 @@ void rf_serf_open_push_pull(struct rf_serf *serf, const struct rf_swim_event *du
         open_name_check(serf, due);
         return;
     }
-    if (serf->is_hidden) {
+    struct rf_swim_exchange *exchange = rf_swim_exchange_find(serf->swim, due->exchange_id);
+    if (exchange != NULL &&
+        (serf->is_hidden || (serf->previews_joins && exchange->purpose == RF_EXCHANGE_JOIN &&
+                             !exchange->follows_preview))) {
+        exchange->is_preview = true;
         open_preview(serf, due);
         return;
     }

@@ -22,22 +22,31 @@ uint64_t rf_swim_exchange_open(struct rf_swim *swim, const struct rf_swim_exchan
     return 0;
 }
 
-bool rf_swim_exchange_take(struct rf_swim *swim, uint64_t exchange_id,
-                           struct rf_swim_exchange *ret_exchange)
+struct rf_swim_exchange *rf_swim_exchange_find(struct rf_swim *swim, uint64_t exchange_id)
 {
     for (size_t i = 0; i < RF_SWIM_EXCHANGES_MAX && exchange_id != 0; i++) {
         struct rf_swim_exchange *slot = &swim->exchanges[i];
         if (slot->purpose != RF_EXCHANGE_NONE && slot->id == exchange_id) {
-            RF_ASSERT(swim->exchanges_count > 0);
-            if (ret_exchange != NULL) {
-                *ret_exchange = *slot;
-            }
-            *slot = (struct rf_swim_exchange){0};
-            swim->exchanges_count--;
-            return true;
+            return slot;
         }
     }
-    return false;
+    return NULL;
+}
+
+bool rf_swim_exchange_take(struct rf_swim *swim, uint64_t exchange_id,
+                           struct rf_swim_exchange *ret_exchange)
+{
+    struct rf_swim_exchange *slot = rf_swim_exchange_find(swim, exchange_id);
+    if (slot == NULL) {
+        return false;
+    }
+    RF_ASSERT(swim->exchanges_count > 0);
+    if (ret_exchange != NULL) {
+        *ret_exchange = *slot;
+    }
+    *slot = (struct rf_swim_exchange){0};
+    swim->exchanges_count--;
+    return true;
 }
 
 uint64_t rf_swim_exchanges_deadline_ns(const struct rf_swim *swim)

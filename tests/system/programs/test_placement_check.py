@@ -83,6 +83,48 @@ def test_two_new_registries_do_not_outvote_a_slower_seed(cluster):
     assert "EventMemberJoin: new" not in go.output()
 
 
+def ready_pair(cluster):
+    """Returns two registries that are ready without their third seed."""
+    binds = [f"{cluster.ip}:{port}" for port in (7370, 7371)]
+    seeds = "-registries", ",".join([*binds, f"{cluster.ip}:7946"])
+    pair = [cluster.registry("-bind", bind, *seeds, "-allow-leases", name=f"new-{bind[-1]}") for bind in binds]
+    until(lambda: all(registry.request("GET", "/readyz").status == 200 for registry in pair))
+    return pair
+
+
+def go_registry_with_member(cluster):
+    go = go_registry(cluster)
+    cluster.serf("member", "-bind", f"{cluster.ip}:7947", "-join", go.gossip, "-tag", "group=web")
+    until(lambda: "EventMemberJoin: member" in go.output())
+    return go
+
+
+def test_ready_registries_without_members_do_not_join_a_late_seed(cluster):
+    go = go_registry_with_member(cluster)
+    with go.paused():
+        pair = ready_pair(cluster)
+    for registry in pair:
+        assert registry.wait() == 2 and "add -placement crc32" in registry.log()
+    assert "EventMemberJoin: new" not in go.output()
+
+
+def test_ready_registries_with_members_join_a_late_seed(cluster):
+    go = go_registry_with_member(cluster)
+    with go.paused():
+        pair = ready_pair(cluster)
+        pair[0].put("leased", "a")
+        until(lambda: all(registry.alive("leased") for registry in pair))
+    for registry in pair:
+        assert_warns_and_stays(registry)
+
+
+def test_ready_registries_without_members_stay_beside_a_newcomer(cluster):
+    pair = ready_pair(cluster)
+    go_registry(cluster)
+    for registry in pair:
+        assert_warns_and_stays(registry)
+
+
 def test_an_explicit_placement_only_warns(cluster):
     assert_warns_and_stays(
         cluster.registry("-registries", go_registry(cluster).gossip, env={"REGFAST_PLACEMENT": "v2"})
