@@ -172,7 +172,7 @@ def await_line(watcher, change, number, weight, state):
 
 @pytest.mark.threads
 def test_watch_prints_a_line_for_each_change(cluster):
-    registry = cluster.registry(*LOCAL)
+    registry = cluster.registry(*LOCAL, warm=True)
     watcher = watch(cluster, registry.addr)
     service = register(registry, 1, 10)
     await_line(watcher, "present|new", 1, 10, "alive")

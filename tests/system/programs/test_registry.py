@@ -321,7 +321,7 @@ def test_serves_gossips_and_ends_while_nobody_reads_its_log(cluster):
 
 @pytest.mark.threads
 def test_notifies_a_watcher_of_joins_and_failures(build, cluster):
-    registry = cluster.registry(*LOCAL)
+    registry = cluster.registry(*LOCAL, warm=True)
     watcher = cluster.start(build.dir / "tests/watch_group", registry.addr, "web")
     watcher.wait_for("(?m)^update$")
     service = registry.service("web", "web-1", "10.0.0.1:80")
@@ -336,7 +336,7 @@ def test_notifies_a_watcher_of_joins_and_failures(build, cluster):
 
 
 def test_notifies_a_watcher_of_draining_and_leaving(build, cluster):
-    registry = cluster.registry(*LOCAL)
+    registry = cluster.registry(*LOCAL, warm=True)
     watcher = cluster.start(build.dir / "tests/watch_group", registry.addr, "web")
     brief = registry.service("web", "web-1", "10.0.0.1:80", *LOCAL, "-drain", "3s")
     endless = registry.service("web", "web-2", "10.0.0.2:80", *LOCAL, "-drain", "1h")
