@@ -18,6 +18,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/lease/marks.h"
+#include "core/lease/rules.h"
 #include "net/lease/marks.h"
 #include "net/lease/probes.h"
 
@@ -52,8 +53,9 @@ struct rf_lease_writes {
     struct rf_log_limit address_log; /* limits the rate of the warning lease_address_changed */
     struct rf_log_limit load_log;    /* the same for rebalancing_refused */
     struct rf_log_limit quota_log;   /* the same for quota_exceeded; guarded by the lock */
-    bool wakes_streams;              /* The next flush wakes the peer thread. */
-    bool wakes_checks;               /* The next flush wakes the check thread. */
+    uint64_t started_ns;
+    bool wakes_streams; /* The next flush wakes the peer thread. */
+    bool wakes_checks;  /* The next flush wakes the check thread. */
 };
 
 static const struct rf_catalog *published(const struct rf_lease_writes *writes)
@@ -130,10 +132,22 @@ static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_e
     return rf_reconciler_admit(writes->reconciler, &member, err);
 }
 
+/* A member that is older than this registry may have been refused by its predecessor, and must not
+ * overtake the gossiping members on their way back. */
+static bool may_overtake_gossip(const struct rf_lease_writes *writes,
+                                const struct rf_member *member)
+{
+    const uint64_t uptime_ns = rf_clock_ns() - writes->started_ns;
+    return uptime_ns < RF_WAIT_S_MIN * RF_S && published(writes)->freshness.awaits_gossip &&
+           rf_lease_was_registered_before(&(struct rf_lease_request){.lease.member = *member},
+                                          (rf_clock_wall_ns() - uptime_ns) / RF_MS);
+}
+
 static int admit_first(void *context, const struct rf_member *member, struct rf_error *err)
 {
     const struct rf_lease_writes *writes = context;
-    if (published(writes)->freshness.is_unavailable) { /* the group may have gossiping members */
+    /* The group may have gossiping members. */
+    if (published(writes)->freshness.is_unavailable || may_overtake_gossip(writes, member)) {
         return rf_error_set(err, RF_EUNAVAILABLE,
                             "group %s has no lease, and this registry has not joined the cluster "
                             "yet; retry on another registry, or check -registries",
@@ -705,6 +719,7 @@ struct rf_lease_writes *rf_lease_writes_new(const struct rf_lease_writes_config 
                                             struct rf_reconciler *reconciler, int wake_fd)
 {
     struct rf_lease_writes *writes = rf_alloc(sizeof(*writes));
+    writes->started_ns = rf_clock_ns();
     writes->queue.wake_fd = wake_fd;
     writes->queue.allows_local = config->allows_local;
     writes->queue.is_admin_only = !config->allows_leases;

@@ -3,8 +3,10 @@
 
 import json
 
+import time
+
 import pytest
-from harness import until, until_equal
+from harness import assert_in_time, until, until_equal
 from harness.cluster import Build
 from harness.fencing import await_token, is_stale
 from harness.releases import release_tree
@@ -164,6 +166,21 @@ def test_a_restart_lets_no_first_lease_in(cluster, etcd):
     registry.stop()
     with service.paused():
         assert_refused(registry.again(), "gossiping")
+
+
+@pytest.mark.realtime
+def test_a_restart_without_saved_members_lets_no_refused_lease_in(cluster, etcd):
+    registry = start(cluster, etcd, "etcd")
+    service = registry.service("web", "gossiping", A)
+    instance = int(time.time() * 1000)
+    assert_refused(registry, "gossiping", instance=instance)
+    registry.stop()
+    with service.paused():
+        began, registry = time.monotonic(), registry.again()
+        status = registry.try_put("web", "leased", C, instance=instance).status
+        assert_in_time(time.monotonic() - began, 3)
+        assert status == 503
+    registry.await_alive("gossiping", group="web")
 
 
 def test_a_registry_that_has_not_joined_takes_no_first_lease(cluster, etcd):
