@@ -219,6 +219,7 @@ struct rf_serf {
     bool is_hidden;                /* this node only previews the cluster, until rf_serf_show */
     bool is_waiting;               /* another node holds our name: query/name_wait.c */
     struct rf_address name_holder; /* the address of the node that holds our name */
+    struct rf_address lost_to;     /* the rival that has won the last vote */
     uint64_t waiting_since_ns;     /* when `is_waiting` was set */
     uint64_t announce_at_ns; /* when we next claim our name at the registries; UINT64_MAX: never */
     uint64_t announce_until_ns; /* when those claims end, once we have the name */

@@ -584,6 +584,34 @@ static bool has_a_twin_lost(const struct rf_sim *sim)
     return sim->nodes[TWIN].has_lost_name || sim->nodes[sim->nodes_count - 1].has_lost_name;
 }
 
+/* No member lists it any more, so it can wait for the name. */
+static void a_process_that_resumes_after_its_replacement_waits(void **state)
+{
+    (void)state;
+    enum { NODES = 12, SECOND = NODES - 1 };
+    for (uint64_t seed = 1; seed <= 10; seed++) {
+        struct rf_sim sim;
+        rf_sim_init(&sim, seed);
+        sim.registries_count = 3;
+        sim.config.waits_for_name = true;
+        rf_sim_start(&sim, NODES);
+        rf_sim_kill(&sim, SECOND);
+        rf_sim_acquaint(&sim);
+        rf_sim_run(&sim, 2 * NODES * RF_SIM_S);
+        rf_sim_pause(&sim, TWIN, RF_SIM_MINUTE, false);
+        rf_sim_run(&sim, 20 * RF_SIM_S);
+        rf_sim_start_node(&sim, SECOND, sim.nodes[TWIN].name);
+        rf_sim_join(&sim, SECOND, 0);
+        rf_sim_run(&sim, 3 * RF_SIM_MINUTE);
+        assert_false(has_a_twin_lost(&sim));
+        assert_true(rf_serf_is_waiting(sim.nodes[TWIN].serf));
+        for (size_t i = 0; i < sim.registries_count; i++) {
+            assert_true(rf_serf_is_alive_at(sim.nodes[i].serf, &sim.nodes[SECOND].address));
+        }
+        rf_sim_fini(&sim);
+    }
+}
+
 /* The second process starts on the other side of a partition. Returns the seconds from the first
  * contact between the registries until one process ends. */
 static double seconds_with_twins(uint64_t seed, size_t count)
@@ -674,6 +702,7 @@ int main(void)
         cmocka_unit_test(steady_churn_does_not_prolong_a_verification),
         cmocka_unit_test(
             all_new_registries_list_the_old_members_when_they_have_verified_their_start),
+        cmocka_unit_test(a_process_that_resumes_after_its_replacement_waits),
         cmocka_unit_test(one_of_two_processes_with_a_name_ends_soon_after_a_partition),
         cmocka_unit_test(a_purged_member_without_udp_is_listed_soon_after_its_restart),
     };

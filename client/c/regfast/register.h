@@ -198,7 +198,7 @@ REGFAST_API const char *regfast_registration_addr(const struct regfast_registrat
  * If another member has the same id, the library waits indefinitely for the id to become free. A
  * service that crashes and restarts at another address thus gets its keys back within 3 s after the
  * old instance is declared failed. Two instances that are both meant to run need different ids. If
- * both have joined by gossip, as in a partition, the cluster keeps one, and the other one ends.
+ * registries list both, as after a partition, the cluster keeps one, and the other one ends.
  *
  * Errors: -ETIMEDOUT the member has not joined yet, has lost its lease or is above a quota, and the
  * message says why: the library keeps trying; -EEXIST another member has this id, or the member has

@@ -56,10 +56,16 @@ static bool is_younger(const struct rf_serf *serf, uint64_t own_ms, uint64_t oth
                : is_address_smaller(&serf->conflict.rival, &rf_swim_self(serf->swim)->address);
 }
 
-/* Even a node with `waits_for_name` ends here. Some member has pinged it by name, and would go on
- * listing it for as long as it answers. */
+/* A node with `waits_for_name` waits after one lost vote. It votes again only if a member has
+ * pinged it since, and that member would go on listing it for as long as it answers. So it then
+ * ends. */
 static void name_lost(struct rf_serf *serf, const char *why)
 {
+    if (serf->config.waits_for_name && !rf_address_is_same(&serf->lost_to, &serf->conflict.rival)) {
+        serf->lost_to = serf->conflict.rival;
+        rf_serf_wait_for_name(serf);
+        return;
+    }
     struct rf_output output = {.type = RF_OUTPUT_NAME_LOST,
                                .name = rf_swim_self(serf->swim)->name,
                                .name_size = rf_swim_self(serf->swim)->link.name.size,
