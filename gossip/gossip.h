@@ -131,7 +131,8 @@ struct rf_gossip_config {
      * this function returns true by then. Called on the gossip thread. */
     bool (*is_established)(void *context);
     /* Required with `is_established`, whose context it gets. Until it returns true, the node also
-     * shuts down if it has joined only other new registries, and then finds such a cluster. */
+     * shuts down if it has joined only other new registries, and then finds such a cluster. A
+     * node without seeds does the same if such a cluster has had a registry at its address. */
     bool (*has_had_members)(void *context);
     void *is_established_context;
 };

@@ -119,6 +119,23 @@ static bool is_still_empty(struct rf_gossip *gossip)
     return check->is_empty;
 }
 
+/* A registry without seeds is found by the cluster of its predecessor, which is no newcomer. */
+static bool replaces_a_registry(const struct rf_gossip *gossip, struct rf_slice list)
+{
+    const struct rf_placement_check *check = &gossip->placement_check;
+    if (gossip->joiner.seeds_count > 0 || check->has_had_members == NULL ||
+        rf_serf_has_exchanged(gossip->serf) || check->has_had_members(check->context)) {
+        return false;
+    }
+    struct rf_push_node_state node;
+    for (struct rf_unpacker nodes = rf_unpacker(list); rf_stream_next_node(&nodes, &node, NULL);) {
+        if (is_registry(&node) && rf_address_is_same(&node.address, &gossip->advertised)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int rf_driver_check_placement(struct rf_gossip *gossip, uint64_t now_ns,
                               const struct rf_stream_result *result)
 {
@@ -127,6 +144,9 @@ int rf_driver_check_placement(struct rf_gossip *gossip, uint64_t now_ns,
         return 0;
     }
     const struct rf_slice list = result->message->push_pull.nodes;
+    if (gossip->refusal.code == 0 && replaces_a_registry(gossip, list)) {
+        return judge(gossip, list, &gossip->refusal);
+    }
     if (check->is_pending && rf_driver_lists_others(gossip, list)) {
         check->is_pending = false;
         if (!check->is_established(check->context)) {

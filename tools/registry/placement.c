@@ -42,6 +42,8 @@ void rf_registry_placement_prepare(struct rf_registry_placement *placement,
                                    const struct rf_registry_config *config,
                                    struct rf_gossip_config *gossip)
 {
+    gossip->has_had_members = config->is_placement_given ? NULL : has_had_members;
+    gossip->is_established_context = placement;
     if (config->is_placement_given || gossip->seeds_count == 0) {
         set_file(placement, config->spec.placement != RF_PLACEMENT_V2);
         return;
@@ -51,8 +53,6 @@ void rf_registry_placement_prepare(struct rf_registry_placement *placement,
                      faccessat(placement->data_dir_fd, FILE_NAME, F_OK, 0) == 0);
     if (!is_established(placement)) {
         gossip->is_established = is_established;
-        gossip->has_had_members = has_had_members;
-        gossip->is_established_context = placement;
     }
 }
 

@@ -55,6 +55,16 @@ def test_it_never_counts_toward_the_size(cluster, release):
     assert old.again(wrapper=wrapper).info()["cluster_size"] == 1
 
 
+def test_it_does_not_replace_the_first_go_registry_with_its_seedless_command_line(cluster):
+    first = go_registry(cluster)
+    second = cluster.serf("second", *GO_TAGS, "-join", first.gossip)
+    until(lambda: "EventMemberJoin: go" in second.output())
+    first.kill()
+    new = start(cluster, "-bind", first.gossip, name="go")
+    assert new.wait() == 2, new.log()
+    assert "the Go registry 'second' has another placement" in new.log()
+
+
 def test_a_seed_that_comes_up_later(cluster):
     new = cluster.registry("-registries", f"{cluster.ip}:7946", name="new")
     new.wait_for("join_failed")
