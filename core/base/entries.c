@@ -7,6 +7,8 @@
 #include "core/base/assert.h"
 #include "core/base/text.h"
 
+#define WHITE_SPACE " \t\r\n"
+
 struct rf_entries rf_entries(const char *list)
 {
     return (struct rf_entries){.list = list, .rest = list};
@@ -15,7 +17,7 @@ struct rf_entries rf_entries(const char *list)
 int rf_entries_next(struct rf_entries *entries, const char **ret_entry, size_t *ret_size,
                     struct rf_error *err)
 {
-    const char *entry = entries->rest + strspn(entries->rest, ", ");
+    const char *entry = entries->rest + strspn(entries->rest, "," WHITE_SPACE);
     size_t size = strcspn(entry, ",");
     if (size == 0) {
         return entries->count > 0
@@ -24,7 +26,7 @@ int rf_entries_next(struct rf_entries *entries, const char **ret_entry, size_t *
     }
     entries->rest = entry + size;
     entries->count++;
-    while (entry[size - 1] == ' ') {
+    while (strchr(WHITE_SPACE, entry[size - 1]) != NULL) {
         size--;
     }
     *ret_entry = entry;

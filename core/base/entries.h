@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * entries.h - parses comma-separated option values. Spaces around an entry are trimmed. Empty
- * entries are skipped, because generated lists often have an extra comma.
+ * entries.h - parses comma-separated option values. Spaces, tabs and line ends around an entry are
+ * trimmed. Empty entries are skipped, because generated lists often have an extra comma.
  */
 #ifndef RF_CORE_BASE_ENTRIES_H
 #define RF_CORE_BASE_ENTRIES_H

@@ -40,6 +40,7 @@ static void entries_are_taken_one_after_the_other_without_their_spaces(void **st
     assert_string_equal(trace("a:1"), "[a:1]");
     assert_string_equal(trace("a:1,b:2"), "[a:1][b:2]");
     assert_string_equal(trace("  a:1 ,  b c ,d"), "[a:1][b c][d]");
+    assert_string_equal(trace("\ta:1\r\n,\n b:2\t,\r\n"), "[a:1][b:2]");
 }
 
 static void empty_entries_are_skipped_and_an_empty_list_is_refused(void **state)
