@@ -3,7 +3,6 @@
 package regfast
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
@@ -13,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"regfast/internal/textfile"
 )
 
 const (
@@ -69,16 +70,9 @@ func (c *credentials) readCAs() error {
 	if c.caFile == "" || c.caFile == systemCAs {
 		return nil
 	}
-	pem, err := os.ReadFile(c.caFile)
+	roots, err := textfile.ReadCAs(c.caFile)
 	if err != nil {
 		return fmt.Errorf("CA file: %w", err)
-	}
-	roots := x509.NewCertPool()
-	// AppendCertsFromPEM would skip the last certificate of a half-written file.
-	isTruncated := bytes.Count(pem, []byte("-----BEGIN CERT")) != bytes.Count(pem, []byte("-----END CERTIFICATE-----"))
-	hasCertificates := roots.AppendCertsFromPEM(pem)
-	if isTruncated || !hasCertificates {
-		return fmt.Errorf("CA file %q: expected certificates in PEM format", c.caFile)
 	}
 	c.roots = roots
 	return nil
@@ -88,7 +82,7 @@ func (c *credentials) readToken() error {
 	if c.tokenFile == "" {
 		return nil
 	}
-	data, err := os.ReadFile(c.tokenFile)
+	data, err := textfile.Read(c.tokenFile)
 	token := strings.TrimSpace(string(data))
 	switch {
 	case err != nil && strings.Contains(c.tokenFile, "rft_"):

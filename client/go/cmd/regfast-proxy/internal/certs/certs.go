@@ -10,11 +10,11 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"time"
 
 	"regfast/cmd/regfast-proxy/internal/telemetry"
+	"regfast/internal/textfile"
 )
 
 const reloadInterval = time.Second
@@ -66,15 +66,9 @@ func (s *Store) readRoots() error {
 	if s.CAFile == "" {
 		return nil
 	}
-	text, err := os.ReadFile(s.CAFile)
+	roots, err := textfile.ReadCAs(s.CAFile)
 	if err != nil {
 		return fmt.Errorf("-member-ca: %w", err)
-	}
-	roots := x509.NewCertPool()
-	hasCertificates := roots.AppendCertsFromPEM(text)
-	isHalfWritten := bytes.Count(text, []byte("-----BEGIN CERT")) != bytes.Count(text, []byte("-----END CERTIFICATE-----"))
-	if !hasCertificates || isHalfWritten {
-		return fmt.Errorf("-member-ca %s: expected complete certificates in the PEM format", s.CAFile)
 	}
 	s.roots = roots
 	return nil
@@ -84,7 +78,15 @@ func (s *Store) readPair() error {
 	if s.CertFile == "" {
 		return nil
 	}
-	pair, err := tls.LoadX509KeyPair(s.CertFile, s.KeyFile)
+	chain, err := textfile.ReadPEM(s.CertFile)
+	if err != nil {
+		return fmt.Errorf("-tls-cert: %w", err)
+	}
+	key, err := textfile.ReadPEM(s.KeyFile)
+	if err != nil {
+		return fmt.Errorf("-tls-key: %w", err)
+	}
+	pair, err := tls.X509KeyPair(chain, key)
 	if err != nil {
 		return fmt.Errorf("-tls-cert %s and -tls-key %s: %w", s.CertFile, s.KeyFile, err)
 	}

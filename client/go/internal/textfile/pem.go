@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: MIT
+
+package textfile
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/asn1"
+	"encoding/pem"
+	"fmt"
+)
+
+// ReadPEM returns a text file in which encoding/pem finds every certificate. That package silently skips a
+// block that is damaged or does not begin a line.
+func ReadPEM(path string) ([]byte, error) {
+	text, err := Read(path)
+	if err != nil {
+		return nil, err
+	}
+	// Files that were joined with cat keep their byte order marks.
+	text = bytes.ReplaceAll(text, []byte(byteOrderMark), nil)
+	intact := 0
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if _, err := asn1.Unmarshal(block.Bytes, new(asn1.RawValue)); err == nil && block.Type == "CERTIFICATE" {
+			intact++
+		}
+	}
+	count := max(bytes.Count(text, []byte("BEGIN CERTIFICATE-")), bytes.Count(text, []byte("END CERTIFICATE-")))
+	if intact < count {
+		return nil, fmt.Errorf("%s: only %d of %d certificates are in PEM format; each must be complete, "+
+			"with BEGIN and END on lines of their own, without indentation", path, intact, count)
+	}
+	return text, nil
+}
+
+// ReadCAs returns the certificates of a PEM file.
+func ReadCAs(path string) (*x509.CertPool, error) {
+	text, err := ReadPEM(path)
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("%s: expected certificates in PEM format", path)
+	}
+	return roots, nil
+}

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: MIT
+
+// Package textfile reads the small files that users give to the library and to regfast-proxy.
+// Errors name the file, and never show its contents.
+package textfile
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+)
+
+const (
+	maxSize       = 1 << 20
+	byteOrderMark = "\ufeff"
+)
+
+// Read returns a text file of at most 1 MiB, without a leading UTF-8 byte order mark.
+func Read(path string) ([]byte, error) {
+	data, err := ReadBytes(path)
+	if bytes.IndexByte(data, 0) >= 0 {
+		return nil, fmt.Errorf("%s: not UTF-8 text: it contains a NUL byte, as UTF-16 does. Save it as UTF-8", path)
+	}
+	return bytes.TrimPrefix(data, []byte(byteOrderMark)), err
+}
+
+// ReadBytes returns a file of at most 1 MiB unchanged.
+func ReadBytes(path string) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	data, err := io.ReadAll(io.LimitReader(file, maxSize+1))
+	if len(data) > maxSize {
+		return nil, fmt.Errorf("%s: larger than the limit of 1 MiB; check the path", path)
+	}
+	return data, err
+}
+
+// IsStream reports whether a path is a pipe or a device, for which a second read would find nothing, or block.
+func IsStream(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeDevice) != 0
+}
