@@ -103,15 +103,22 @@ void rf_text_clean(char *text)
     }
 }
 
+/* Characters that come with copied text, and look like nothing or like a space. */
+static bool is_invisible(uint32_t character)
+{
+    return character == 0xa0 || character == 0xad || (character >= 0x2000 && character <= 0x200d) ||
+           character == 0x202f || character == 0x2060 || character == 0x3000 || character == 0xfeff;
+}
+
 enum { ESCAPE_SIZE = 4 }; /* \xNN */
 
 /*
  * Writes the character at *text, or the escape of its first byte, to `into`, which holds
  * ESCAPE_SIZE + 1 bytes. Advances *text and returns the number of bytes written.
  */
-static size_t put_next(const char **text, const char *escaped, char *into)
+static size_t put_next(const char **text, bool is_escaped, char *into)
 {
-    size_t size = strchr(escaped, **text) != NULL ? 0 : plain_size(*text);
+    size_t size = is_escaped ? 0 : plain_size(*text);
     if (size == 0) {
         (void)snprintf(into, ESCAPE_SIZE + 1, "\\x%02x", (unsigned char)**text);
         *text += 1;
@@ -132,7 +139,11 @@ const char *rf_text_quote(const char *text, char quoted[RF_QUOTE_SIZE])
     quoted[used++] = '\'';
     while (*text != '\0') {
         char next[ESCAPE_SIZE + 1];
-        size_t size = put_next(&text, "'\"\\", next);
+        uint32_t character;
+        const bool is_escaped =
+            strchr("'\"\\", *text) != NULL ||
+            (rf_text_character(text, &character) > 0 && is_invisible(character));
+        size_t size = put_next(&text, is_escaped, next);
         if (used + size + sizeof(end) > RF_QUOTE_SIZE) {
             memcpy(quoted + used, end, sizeof(end));
             return quoted;
@@ -153,7 +164,7 @@ char *rf_text_escape(const char *text, const char *kept)
         if (strchr(kept, *text) != NULL) {
             escaped[used++] = *text++;
         } else {
-            used += put_next(&text, "", escaped + used);
+            used += put_next(&text, false, escaped + used);
         }
     }
     if (escaped != NULL) {

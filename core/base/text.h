@@ -49,8 +49,9 @@ void rf_text_clean(char *text);
 char *rf_text_escape(const char *text, const char *kept);
 
 /*
- * Writes `text` in single quotes to `quoted`, and returns `quoted`. Unsafe bytes, quotes and
- * backslashes are escaped as \xNN. Long strings are truncated with "...". NULL becomes "(none)".
+ * Writes `text` in single quotes to `quoted`, and returns `quoted`. Unsafe bytes, invisible
+ * characters such as a no-break space, quotes and backslashes are escaped as \xNN. Long strings are
+ * truncated with "...". NULL becomes "(none)".
  */
 const char *rf_text_quote(const char *text, char quoted[RF_QUOTE_SIZE]);
 
