@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
-#include <openssl/crypto.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,54 +16,6 @@
 static int fail(int code, struct rf_error *err)
 {
     return rf_error_set(err, code, "%s", rf_strerror(code));
-}
-
-static int read_open(int fd, size_t size_max, struct rf_slice *ret_contents, struct rf_error *err)
-{
-    struct stat status;
-    if (fstat(fd, &status) < 0) {
-        return fail(-errno, err);
-    }
-    if (!S_ISREG(status.st_mode)) {
-        return rf_error_set(err, -EINVAL, "not a regular file");
-    }
-    if ((uint64_t)status.st_size > size_max) {
-        return rf_error_set(err, RF_ELIMIT, "%lld bytes, allowed %zu", (long long)status.st_size,
-                            size_max);
-    }
-    char *text = calloc(1, (size_t)status.st_size + 1);
-    if (text == NULL) {
-        return fail(-ENOMEM, err);
-    }
-    size_t size = 0;
-    ssize_t got;
-    do {
-        got = read(fd, text + size, (size_t)status.st_size - size);
-        size += got > 0 ? (size_t)got : 0;
-    } while (got > 0 || (got < 0 && errno == EINTR));
-    int code = got < 0 ? fail(-errno, err) : 0;
-    if (code == 0 && strspn(text, " \t\r\n") == size) {
-        code = rf_error_set(err, -EINVAL, "the file is empty");
-    }
-    if (code < 0) {
-        rf_secret_file_free(rf_slice(text, size));
-        return code;
-    }
-    *ret_contents = rf_slice(text, size);
-    return 0;
-}
-
-int rf_secret_file_read(const char *path, size_t size_max, struct rf_slice *ret_contents,
-                        struct rf_error *err)
-{
-    /* O_NONBLOCK: opening a FIFO would wait for a writer. */
-    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
-    if (fd < 0) {
-        return fail(-errno, err);
-    }
-    const int code = read_open(fd, size_max, ret_contents, err);
-    (void)close(fd);
-    return code;
 }
 
 /* Root may give its file to another user through the group, as Kubernetes does with a Secret. */
@@ -83,14 +34,6 @@ int rf_secret_file_check_mode(const char *path, struct rf_error *err)
                             (unsigned)status.st_mode & 07777);
     }
     return 0;
-}
-
-void rf_secret_file_free(struct rf_slice contents)
-{
-    if (contents.data != NULL) {
-        OPENSSL_cleanse((void *)contents.data, contents.size);
-        free((void *)contents.data);
-    }
 }
 
 /* Opens the directory that `path` is in. Returns the descriptor, or a negative errno. */

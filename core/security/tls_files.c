@@ -8,7 +8,7 @@
 #include <time.h>
 
 #include "core/base/clock.h"
-#include "core/security/secret_file.h"
+#include "core/os/text_file.h"
 
 enum { FILE_SIZE_MAX = 4 << 20 };
 
@@ -163,11 +163,11 @@ static bool read_files(const struct rf_tls_files *files, struct rf_slice *conten
     for (int i = 0; i < RF_TLS_FILES_COUNT; i++) {
         struct rf_slice text = {0};
         if (files->paths[i] != NULL &&
-            rf_secret_file_read(files->paths[i], FILE_SIZE_MAX, &text, err) < 0) {
+            rf_text_file_read(files->paths[i], FILE_SIZE_MAX, &text, err) < 0) {
             (void)rf_error_prefix(err, err->code, "'%s'", files->paths[i]);
         }
         is_new |= !rf_slice_equal(text, contents[i]);
-        rf_secret_file_free(contents[i]);
+        rf_text_file_free(contents[i]);
         contents[i] = text;
     }
     return is_new;
@@ -206,7 +206,7 @@ static void load_if_changed(struct rf_tls_files *files, struct rf_error *err)
         return;
     }
     for (int i = 0; i < RF_TLS_FILES_COUNT; i++) {
-        rf_secret_file_free(files->contents[i]);
+        rf_text_file_free(files->contents[i]);
         files->contents[i] = files->polled[i];
         files->polled[i] = (struct rf_slice){0};
     }
@@ -242,7 +242,7 @@ void rf_tls_files_init(struct rf_tls_files *files)
 void rf_tls_files_fini(struct rf_tls_files *files)
 {
     for (int i = 0; i < RF_TLS_FILES_COUNT; i++) {
-        rf_secret_file_free(files->contents[i]);
-        rf_secret_file_free(files->polled[i]);
+        rf_text_file_free(files->contents[i]);
+        rf_text_file_free(files->polled[i]);
     }
 }

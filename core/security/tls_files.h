@@ -57,7 +57,7 @@ void rf_tls_files_fini(struct rf_tls_files *files);
 
 /* For a caller that loads the files itself. If they differ from `contents`, validates them as
  * rf_tls_files_poll does, but does not apply them. Without rf_tls_files_init, they always count as
- * different. Errors: -EINVAL; those of rf_secret_file_read. */
+ * different. Errors: -EINVAL; those of rf_text_file_read. */
 RF_NODISCARD int rf_tls_files_check(struct rf_tls_files *files, struct rf_error *err);
 
 /*

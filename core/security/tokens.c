@@ -12,14 +12,15 @@
 #include "core/base/assert.h"
 #include "core/base/text.h"
 #include "core/encoding/base64.h"
-#include "core/security/secret_file.h"
+#include "core/os/text_file.h"
 #include "core/value/member.h"
 
 #define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 #define BLANKS " \t\r"
 #define HASH_PREFIX "sha256:"
+#define SCHEME "Bearer "
 
-enum { RANDOM_SIZE = 32, TOKEN_FILE_SIZE_MAX = 4096 };
+enum { RANDOM_SIZE = 32 };
 
 struct rf_tokens {
     struct rf_token *lines;          /* [count], sorted by name */
@@ -62,6 +63,10 @@ int rf_token_check(struct rf_slice text, struct rf_error *err)
             "token of %zu bytes, allowed 1..%d; regfast secure token writes one to NAME.token",
             text.size, RF_TOKEN_SIZE_MAX);
     }
+    if (text.size > strlen(SCHEME) &&
+        strncasecmp((const char *)text.data, SCHEME, strlen(SCHEME)) == 0) {
+        return rf_error_set(err, -EINVAL, "the token begins with '" SCHEME "'; remove that word");
+    }
     static const char allowed[] = ALPHANUMERIC "-._~+/=";
     for (size_t i = 0; i < text.size; i++) {
         if (memchr(allowed, text.data[i], sizeof(allowed) - 1) == NULL) {
@@ -74,24 +79,28 @@ int rf_token_check(struct rf_slice text, struct rf_error *err)
     return 0;
 }
 
-int rf_token_read(const char *path, char ret_text[RF_TOKEN_SIZE_MAX + 1], struct rf_error *err)
+int rf_token_parse(const char *text, char ret_text[RF_TOKEN_SIZE_MAX + 1], struct rf_error *err)
 {
-    struct rf_slice contents = {0};
-    int code = rf_secret_file_read(path, TOKEN_FILE_SIZE_MAX, &contents, err);
-    if (code < 0) {
-        return code;
-    }
-    struct rf_slice token =
-        rf_slice_after(contents, strspn((const char *)contents.data, BLANKS "\n"));
-    while (memchr(BLANKS "\n", token.data[token.size - 1], sizeof(BLANKS)) != NULL) {
+    struct rf_slice token = rf_slice_text(text + strspn(text, BLANKS "\n"));
+    while (token.size > 0 && strchr(BLANKS "\n", token.data[token.size - 1]) != NULL) {
         token.size--;
     }
-    code = rf_token_check(token, err);
+    const int code = rf_token_check(token, err);
     if (code == 0) {
         memcpy(ret_text, token.data, token.size);
         ret_text[token.size] = '\0';
     }
-    rf_secret_file_free(contents);
+    return code;
+}
+
+int rf_token_read(const char *path, char ret_text[RF_TOKEN_SIZE_MAX + 1], struct rf_error *err)
+{
+    struct rf_slice contents = {0};
+    int code = rf_text_file_read(path, RF_TOKEN_FILE_SIZE_MAX, &contents, err);
+    if (code == 0) {
+        code = rf_token_parse((const char *)contents.data, ret_text, err);
+    }
+    rf_text_file_free(contents);
     return code;
 }
 
@@ -439,11 +448,11 @@ int rf_tokens_parse(struct rf_slice text, struct rf_tokens **ret_tokens, struct 
 int rf_tokens_load(const char *path, struct rf_tokens **ret_tokens, struct rf_error *err)
 {
     struct rf_slice text = {0};
-    int code = rf_secret_file_read(path, RF_TOKENS_FILE_SIZE_MAX, &text, err);
+    int code = rf_text_file_read(path, RF_TOKENS_FILE_SIZE_MAX, &text, err);
     if (code >= 0) {
         code = rf_tokens_parse(text, ret_tokens, err);
     }
-    rf_secret_file_free(text);
+    rf_text_file_free(text);
     return code < 0 ? rf_error_prefix(err, code, "tokens file %s", RF_QUOTED(path)) : 0;
 }
 

@@ -19,6 +19,7 @@
 
 enum {
     RF_TOKEN_SIZE_MAX = 255, /* of a token that a client may send; ours have 47 bytes */
+    RF_TOKEN_FILE_SIZE_MAX = 4096,
     RF_TOKEN_NAME_SIZE_MAX = 64,
     RF_TOKEN_HASH_SIZE = 32,
     RF_TOKEN_PATTERNS_MAX = 64,                 /* of one token; a request compares each */
@@ -63,8 +64,11 @@ RF_NODISCARD int rf_token_generate(char ret_text[RF_TOKEN_SIZE_MAX + 1], struct 
  * -EINVAL. */
 RF_NODISCARD int rf_token_check(struct rf_slice text, struct rf_error *err);
 
-/* Reads the token in a client's file, without the white space around it. Errors: those of
- * rf_secret_file_read and rf_token_check. */
+/* Copies the token in `text`, without the white space around it. Errors: as rf_token_check. */
+RF_NODISCARD int rf_token_parse(const char *text, char ret_text[RF_TOKEN_SIZE_MAX + 1],
+                                struct rf_error *err);
+
+/* Reads the token in a client's file. Errors: those of rf_text_file_read and rf_token_parse. */
 RF_NODISCARD int rf_token_read(const char *path, char ret_text[RF_TOKEN_SIZE_MAX + 1],
                                struct rf_error *err);
 
@@ -115,7 +119,7 @@ RF_NODISCARD int rf_tokens_parse(struct rf_slice text, struct rf_tokens **ret_to
 /* Validates one line that is neither empty nor a comment. Errors: -EINVAL, -ENOMEM. */
 RF_NODISCARD int rf_tokens_check_line(const char *line, struct rf_error *err);
 
-/* Reads and parses a file. Errors: also those of rf_secret_file_read. The message names the file.
+/* Reads and parses a file. Errors: also those of rf_text_file_read. The message names the file.
  */
 RF_NODISCARD int rf_tokens_load(const char *path, struct rf_tokens **ret_tokens,
                                 struct rf_error *err);

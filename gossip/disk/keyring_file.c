@@ -15,6 +15,7 @@
 #include "core/base/assert.h"
 #include "core/base/text.h"
 #include "core/encoding/base64.h"
+#include "core/os/text_file.h"
 #include "core/security/secret_file.h"
 
 enum {
@@ -184,7 +185,7 @@ int rf_keyring_file_parse(struct rf_slice text, struct rf_keyring *keyring, stru
 static int load(const char *path, struct rf_keyring *keyring, struct rf_error *err)
 {
     struct rf_slice text = {0};
-    int code = rf_secret_file_read(path, RF_KEYRING_FILE_SIZE_MAX, &text, err);
+    int code = rf_text_file_read(path, RF_KEYRING_FILE_SIZE_MAX, &text, err);
     if (code == -ENOENT || code == -EACCES) {
         return rf_error_set(
             err, code, "%s: %s", rf_strerror(code),
@@ -202,7 +203,7 @@ static int load(const char *path, struct rf_keyring *keyring, struct rf_error *e
     code = rf_keyring_file_parse(text, keyring, err);
 
 done:
-    rf_secret_file_free(text);
+    rf_text_file_free(text);
     return code;
 }
 

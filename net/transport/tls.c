@@ -13,7 +13,7 @@
 #include <sys/param.h>
 
 #include "core/base/alloc.h"
-#include "core/security/secret_file.h"
+#include "core/os/text_file.h"
 #include "core/security/tls_files.h"
 #include "core/security/tls_groups.h"
 
@@ -159,10 +159,10 @@ static int use_file(struct rf_tls_context *context, const char *option, const ch
                     struct rf_error *err)
 {
     struct rf_slice contents;
-    int code = rf_secret_file_read(path, FILE_SIZE_MAX, &contents, err);
+    int code = rf_text_file_read(path, FILE_SIZE_MAX, &contents, err);
     if (code == 0) {
         code = use(context, contents, err);
-        rf_secret_file_free(contents);
+        rf_text_file_free(contents);
     }
     return code < 0 ? rf_error_prefix(err, code, "%s '%s'", option, path) : 0;
 }

@@ -42,7 +42,7 @@ struct rf_tls_context; /* private to tls.c */
  * Reads the files. It accepts a certificate that is not valid at present.
  * Ownership: the caller frees *ret_context, which sessions may outlive.
  * Threads:   any may use the context.
- * Errors:    -EINVAL; -ENOMEM; those of rf_secret_file_read. The message names the option.
+ * Errors:    -EINVAL; -ENOMEM; those of rf_text_file_read. The message names the option.
  */
 RF_NODISCARD int rf_tls_context_new(const struct rf_tls_config *config,
                                     struct rf_tls_context **ret_context, struct rf_error *err);

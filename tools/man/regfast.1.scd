@@ -45,8 +45,9 @@ In a pipe, lists are tab-separated and have no header.
 ; begin generated regfast-commands: edit tools/regfast/commands.c, then run tools/generate-reference
 
 *match* GROUP KEY...
-	Prints each key with the id and address of its owner. The KEY - reads keys from standard input, one per line. With -zone
-	or -spread it also prints the zone of the member, and whether it is the owner.
+	Prints each key with the id and address of its owner. The KEY - reads keys from standard input, one per line. Lines end
+	with LF or CRLF, and a byte order mark is skipped. Spaces belong to the key, and an empty line is the empty key. With
+	\-zone or -spread it also prints the zone of the member, and whether it is the owner.
 
 	With -placement and -servers there is no GROUP, and no registry is queried. The result is the server that nginx,
 	HAProxy, twemproxy or gRPC would choose.

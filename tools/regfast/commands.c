@@ -14,8 +14,10 @@ static const struct cli_command commands[] = {
         .arguments = "GROUP KEY...",
         .summary = "find the member that owns a key",
         .help = "Prints each key with the id and address of its owner. The KEY - reads keys\n"
-                "from standard input, one per line. With -zone or -spread it also prints the\n"
-                "zone of the member, and whether it is the owner.\n"
+                "from standard input, one per line. Lines end with LF or CRLF, and a byte order\n"
+                "mark is skipped. Spaces belong to the key, and an empty line is the empty key.\n"
+                "With -zone or -spread it also prints the zone of the member, and whether it is\n"
+                "the owner.\n"
                 "\n"
                 "With -placement and -servers there is no GROUP, and no registry is queried.\n"
                 "The result is the server that nginx, HAProxy, twemproxy or gRPC would choose.",

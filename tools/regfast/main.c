@@ -10,6 +10,7 @@
 
 #include "client/c/connection/credentials.h"
 #include "client/c/member/slow_start.h"
+#include "core/os/text_file.h"
 #include "core/security/tokens.h"
 #include "core/value/member.h"
 #include "core/value/meta.h"
@@ -118,7 +119,7 @@ static int read_lease(void)
 /* The library reads a token file again for each connection, which a pipe does not allow. */
 static int read_piped_token(void)
 {
-    static char token[RF_TOKEN_SIZE_MAX + 2]; /* one more byte shows that it is too long */
+    static char token[RF_TOKEN_SIZE_MAX + 1];
     struct regfast_options *connection = &rf_cli_values.connection;
     const char *path =
         connection->token_file != NULL ? connection->token_file : getenv("REGFAST_TOKEN_FILE");
@@ -133,16 +134,20 @@ static int read_piped_token(void)
     if (pipe == NULL) {
         return CLI_OK; /* the library reports that */
     }
-    const bool has_line = fgets(token, sizeof(token), pipe) != NULL;
+    char line[RF_TOKEN_FILE_SIZE_MAX + RF_LINE_EXTRA_SIZE];
+    struct rf_lines lines = {.file = pipe, .text = line, .size_max = RF_TOKEN_FILE_SIZE_MAX};
+    struct rf_error err;
+    int code;
+    do {
+        code = rf_lines_next(&lines, &err);
+    } while (code == 1 && lines.size == 0);
     if (!is_stdin) {
         (void)fclose(pipe);
     }
-    if (!has_line) {
+    if (code == 0) {
         return rf_cli_fail(-EINVAL, "token file '%s' is empty; kubectl exec needs -i", path);
     }
-    token[strcspn(token, " \t\r\n")] = '\0';
-    struct rf_error err;
-    if (rf_token_check(rf_slice_text(token), &err) < 0) {
+    if (code < 0 || rf_token_parse(line, token, &err) < 0) {
         return rf_cli_fail(-EINVAL, "token file '%s': %s", path, err.text);
     }
     connection->token_file = NULL;

@@ -8,12 +8,15 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "core/os/text_file.h"
+
 #define PREFIX "REGFAST_"
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789-_"
 
 enum {
     ORIGIN_SIZE = 128,
-    LINES_MAX = 10000, /* bounds the memory of lists */
+    LINES_MAX = 10000,     /* bounds the memory of lists */
+    LINE_SIZE_MAX = 65536, /* with its comment */
     SOURCE_COLUMN = 44,
 };
 
@@ -27,50 +30,55 @@ static const struct rf_option *find(const struct rf_options *options, const char
     return NULL;
 }
 
+/* No shell reads a line of the file, or of Docker's --env-file, so the quotes would stay. */
+static int check_unquoted(const char *name, const char *value, struct rf_error *err)
+{
+    return value[0] == '"' || value[0] == '\''
+               ? rf_error_set(err, -EINVAL, "%s: write the value without quotes", name)
+               : 0;
+}
+
 /* ---- the file ---- */
 
 struct reader {
     struct rf_config_sources *sources;
-    FILE *file;
-    int line;
+    struct rf_lines lines;
     struct rf_error error; /* reading stops at the first error */
 };
+
+/* The part of a line before its comment, without indentation. */
+static struct rf_slice setting_of(const char *line)
+{
+    line += strspn(line, " \t\f\v");
+    size_t size = 0;
+    while (line[size] != '\0' && (strchr("#;", line[size]) == NULL ||
+                                  (size > 0 && !isblank((unsigned char)line[size - 1])))) {
+        size++;
+    }
+    return rf_slice(line, size);
+}
 
 /* Passes inih a line without its comment and indentation. inih would otherwise join an indented
  * line to the previous one, truncate a long line silently, and keep "# text" in the value. */
 static char *next_line(char *text, int size, void *context)
 {
     struct reader *reader = context;
-    if (reader->error.code < 0 || feof(reader->file) || ferror(reader->file)) {
+    struct rf_error *err = &reader->error;
+    if (err->code < 0 || rf_lines_next(&reader->lines, err) <= 0) {
         return NULL;
     }
-    reader->line++;
-    int used = 0;
-    bool is_comment = false;
-    for (int next; (next = getc(reader->file)) != EOF && next != '\n';) {
-        is_comment |=
-            (next == '#' || next == ';') && (used == 0 || isblank((unsigned char)text[used - 1]));
-        if (is_comment || (used == 0 && isspace(next))) {
-            continue;
-        }
-        if (next == '\0' || reader->line > LINES_MAX) {
-            (void)rf_error_set(&reader->error, -EINVAL, "expected plain text of at most %d lines",
-                               LINES_MAX);
-            return NULL;
-        }
-        if (used == size - 2) {
-            (void)rf_error_set(&reader->error, -EINVAL,
-                               "line of more than %d bytes; split a list of addresses into several "
-                               "lines with the same name",
-                               used);
-            return NULL;
-        }
-        text[used++] = (char)next;
+    const struct rf_slice setting = setting_of(reader->lines.text);
+    if (reader->lines.number > LINES_MAX) {
+        (void)rf_error_set(err, -EINVAL, "expected at most %d lines", LINES_MAX);
+    } else if (setting.size > (size_t)size - 2) {
+        (void)rf_error_set(err, -EINVAL,
+                           "line of more than %d bytes; split a list of addresses into several "
+                           "lines with the same name",
+                           size - 2);
+    } else if (setting.data[0] == '[') {
+        (void)rf_error_set(err, -EINVAL, "this file has no sections; remove the line");
     }
-    text[used] = '\0';
-    if (text[0] == '[') {
-        (void)rf_error_set(&reader->error, -EINVAL, "this file has no sections; remove the line");
-    }
+    *(char *)mempcpy(text, setting.data, err->code < 0 ? 0 : setting.size) = '\0';
     return text;
 }
 
@@ -103,11 +111,10 @@ static int add_setting(struct reader *reader, const struct rf_option *option, co
         return rf_error_set(err, -EINVAL, "%s cannot be set in a file; remove the line",
                             option->name);
     }
-    if (value[0] == '"' || value[0] == '\'') {
-        return rf_error_set(err, -EINVAL, "%s: write the value without quotes", option->name);
-    }
-    sources->settings.line = reader->line;
-    return rf_options_assign(sources->options, option, value, &sources->settings, err);
+    sources->settings.line = (int)reader->lines.number;
+    const int code = check_unquoted(option->name, value, err);
+    return code < 0 ? code
+                    : rf_options_assign(sources->options, option, value, &sources->settings, err);
 }
 
 static int on_setting(void *context, const char *section, const char *name, const char *value)
@@ -131,14 +138,16 @@ static int refuse_file(const char *path, int code, struct rf_error *err)
 static int read_file(struct rf_config_sources *sources, const char *path, bool may_be_missing,
                      struct rf_error *err)
 {
-    struct reader reader = {.sources = sources, .file = fopen(path, "re")};
-    if (reader.file == NULL) {
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
         return errno == ENOENT && may_be_missing ? 0 : refuse_file(path, -errno, err);
     }
+    char line[LINE_SIZE_MAX + RF_LINE_EXTRA_SIZE];
+    struct reader reader = {sources, {.file = file, .text = line, .size_max = LINE_SIZE_MAX}, {0}};
     sources->path = path;
     const int bad_line = ini_parse_stream(next_line, &reader, on_setting, &reader);
-    const int code = ferror(reader.file) ? -errno : bad_line < 0 ? -ENOMEM : 0;
-    (void)fclose(reader.file); /* nothing was written */
+    const int code = ferror(file) ? reader.error.code : bad_line < 0 ? -ENOMEM : 0;
+    (void)fclose(file); /* nothing was written */
     if (code < 0) {
         return refuse_file(path, code, err);
     }
@@ -146,8 +155,8 @@ static int read_file(struct rf_config_sources *sources, const char *path, bool m
         return rf_error_set(err, -EINVAL, "%s:%d: expected NAME = VALUE; a flag is NAME = true",
                             path, bad_line);
     }
-    return reader.error.code < 0 ? rf_error_set(err, reader.error.code, "%s:%d: %s", path,
-                                                reader.line, reader.error.text)
+    return reader.error.code < 0 ? rf_error_set(err, reader.error.code, "%s:%zu: %s", path,
+                                                reader.lines.number, reader.error.text)
                                  : 0;
 }
 
@@ -184,7 +193,11 @@ static int read_variable(struct rf_config_sources *sources, size_t index, struct
         (option->scope & RF_CONFIG_SOURCES_NO_VARIABLE) != 0) {
         return 0;
     }
-    int code = rf_options_assign(sources->options, option, value, &sources->variables, err);
+    int code = check_unquoted(name, value, err);
+    if (code < 0) {
+        return code;
+    }
+    code = rf_options_assign(sources->options, option, value, &sources->variables, err);
     return code < 0 ? rf_error_prefix(err, code, "%s", name) : 0;
 }
 

@@ -10,7 +10,7 @@
 
 #include "client/c/connection/tls.h"
 #include "core/base/text.h"
-#include "core/security/secret_file.h"
+#include "core/os/text_file.h"
 #include "core/security/secure_dir.h"
 
 #define CA_VARIABLE "REGFAST_CA"
@@ -34,19 +34,19 @@ static int name_file(int code, const char *what, const char *path, struct rf_err
 static int read_ca(struct rf_credentials *credentials, struct rf_error *err)
 {
     struct rf_slice pem = {0};
-    int code = rf_secret_file_read(credentials->ca_file, CA_FILE_SIZE_MAX, &pem, err);
+    int code = rf_text_file_read(credentials->ca_file, CA_FILE_SIZE_MAX, &pem, err);
     if (code == 0 && !rf_slice_equal(pem, credentials->ca_pem)) {
         SSL_CTX *tls;
         code = rf_tls_client_context_new(pem, &tls, err);
         if (code == 0) {
             rf_tls_client_context_free(credentials->tls);
-            rf_secret_file_free(credentials->ca_pem);
+            rf_text_file_free(credentials->ca_pem);
             credentials->tls = tls;
             credentials->ca_pem = pem;
             return 0;
         }
     }
-    rf_secret_file_free(pem);
+    rf_text_file_free(pem);
     return code < 0 ? name_file(code, "CA file", credentials->ca_file, err) : 0;
 }
 
@@ -215,7 +215,7 @@ void rf_credentials_copy(struct rf_credentials *copy, const struct rf_credential
 void rf_credentials_fini(struct rf_credentials *credentials)
 {
     rf_tls_client_context_free(credentials->tls);
-    rf_secret_file_free(credentials->ca_pem);
+    rf_text_file_free(credentials->ca_pem);
     free(credentials->ca_file);
     free(credentials->token_file);
     OPENSSL_cleanse(credentials, sizeof(*credentials));

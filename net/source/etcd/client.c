@@ -14,7 +14,7 @@
 #include "core/base/clock.h"
 #include "core/base/list.h"
 #include "core/os/resolver.h"
-#include "core/security/secret_file.h"
+#include "core/os/text_file.h"
 #include "net/outbound/curl.h"
 #include "net/source/etcd/frames.h"
 
@@ -476,7 +476,7 @@ static void on_token(void *context, const void *message, const struct rf_error *
 static int authenticate(struct rf_etcd_client *client, struct rf_error *err)
 {
     struct rf_slice contents;
-    if (rf_secret_file_read(client->options->password_file, SECRET_SIZE_MAX, &contents, err) < 0) {
+    if (rf_text_file_read(client->options->password_file, SECRET_SIZE_MAX, &contents, err) < 0) {
         return rf_error_prefix(err, RF_EAUTH, "password file %s", client->options->password_file);
     }
     Etcd__AuthenticateRequest request = ETCD__AUTHENTICATE_REQUEST__INIT;
@@ -486,7 +486,7 @@ static int authenticate(struct rf_etcd_client *client, struct rf_error *err)
     client->is_authenticating = true;
     (void)rf_etcd_call_start(client, RF_ETCD_AUTHENTICATE, &request.base, AUTHENTICATE_TIMEOUT_MS,
                              on_token, client);
-    rf_secret_file_free(contents);
+    rf_text_file_free(contents);
     return 0;
 }
 

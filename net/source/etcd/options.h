@@ -41,7 +41,7 @@ struct rf_etcd_options {
 /* Validates the options, and fills in `is_store`, `endpoints` and `imports`. Errors: -EINVAL. */
 RF_NODISCARD int rf_etcd_options_parse(struct rf_etcd_options *options, struct rf_error *err);
 
-/* Checks that each file named in the options is readable. Errors: those of rf_secret_file_read. */
+/* Checks that each file named in the options is readable. Errors: those of rf_text_file_read. */
 RF_NODISCARD int rf_etcd_options_check_files(const struct rf_etcd_options *options,
                                              struct rf_error *err);
 

@@ -9,7 +9,7 @@
 #include "core/base/entries.h"
 #include "core/base/text.h"
 #include "core/encoding/address.h"
-#include "core/security/secret_file.h"
+#include "core/os/text_file.h"
 #include "net/outbound/curl.h"
 #include "net/source/kubernetes/slice.h"
 
@@ -159,7 +159,7 @@ int rf_kubernetes_read_token(const struct rf_kubernetes_options *options,
         return 0;
     }
     struct rf_slice token;
-    int code = rf_secret_file_read(options->token_file, TOKEN_SIZE_MAX, &token, err);
+    int code = rf_text_file_read(options->token_file, TOKEN_SIZE_MAX, &token, err);
     if (code == 0) {
         char *text = (char *)token.data;
         while (token.size > 0 && strchr(" \t\r\n", text[token.size - 1]) != NULL) {
@@ -169,7 +169,7 @@ int rf_kubernetes_read_token(const struct rf_kubernetes_options *options,
             *ret_token = token;
             return 0;
         }
-        rf_secret_file_free(token);
+        rf_text_file_free(token);
         code = rf_error_set(err, -EINVAL, "expected one line with the token alone");
     }
     return rf_error_prefix(err, code, "option -kubernetes-token-file %s", options->token_file);
@@ -178,12 +178,12 @@ int rf_kubernetes_read_token(const struct rf_kubernetes_options *options,
 static int check_ca(const char *path, struct rf_error *err)
 {
     struct rf_slice contents;
-    int code = rf_secret_file_read(path, CA_SIZE_MAX, &contents, err);
+    int code = rf_text_file_read(path, CA_SIZE_MAX, &contents, err);
     if (code == 0) {
         if (strstr((const char *)contents.data, "CERTIFICATE-----") == NULL) {
             code = rf_error_set(err, -EINVAL, "expected certificates in PEM format");
         }
-        rf_secret_file_free(contents);
+        rf_text_file_free(contents);
     }
     return code < 0 ? rf_error_prefix(err, code, "option -kubernetes-ca-file %s", path) : 0;
 }
@@ -195,7 +195,7 @@ int rf_kubernetes_options_check(const struct rf_kubernetes_options *options, str
     }
     struct rf_slice token;
     int code = rf_kubernetes_read_token(options, &token, err);
-    rf_secret_file_free(token);
+    rf_text_file_free(token);
     if (code < 0) {
         return code;
     }

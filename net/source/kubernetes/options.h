@@ -43,8 +43,8 @@ RF_NODISCARD int rf_kubernetes_options_check(const struct rf_kubernetes_options 
 
 /*
  * Reads the token, without trailing white space. A NUL follows it. It is absent without a file.
- * Ownership: the caller passes *ret_token to rf_secret_file_free.
- * Errors:    -EINVAL it is not one word; those of rf_secret_file_read.
+ * Ownership: the caller passes *ret_token to rf_text_file_free.
+ * Errors:    -EINVAL it is not one word; those of rf_text_file_read.
  */
 RF_NODISCARD int rf_kubernetes_read_token(const struct rf_kubernetes_options *options,
                                           struct rf_slice *ret_token, struct rf_error *err);

@@ -14,7 +14,7 @@
 #include "core/base/clock.h"
 #include "core/base/random.h"
 #include "core/os/loop.h"
-#include "core/security/secret_file.h"
+#include "core/os/text_file.h"
 #include "net/outbound/curl.h"
 #include "net/source/driver.h"
 #include "net/source/kubernetes/options.h"
@@ -117,7 +117,7 @@ static int start_transfer(struct rf_kubernetes_source *source, struct transfer *
                             rf_transfer_use_files(&transfer->http, &source->tls_files) &&
                             RF_TRANSFER_SET(&transfer->http, FORBID_REUSE, 1L) &&
                             RF_TRANSFER_SET(&transfer->http, SSL_SESSIONID_CACHE, 0L);
-    rf_secret_file_free(token);
+    rf_text_file_free(token);
     return is_started ? 0 : rf_error_set(err, -ENOMEM, "libcurl cannot start a request");
 }
 

@@ -91,14 +91,14 @@ def test_match_reads_keys_from_standard_input(ask):
     assert json.loads(ask("match", "web", "--json", "-", input="\udcff\n"))["matches"][0]["key"] == "\ufffd"
 
 
-@pytest.mark.parametrize("size", [70_000, 300_000_000])
-def test_match_refuses_a_long_line_in_bounded_memory(build, cluster, addr, size):
+def test_match_refuses_a_long_line_without_waiting_for_its_end(build, cluster, addr):
     match = cluster.start(build.regfast, "-s", addr, "match", "web", "-", stdin=subprocess.PIPE)
     with match.popen.stdin as keys:
-        for _ in range(size // 10_000):
-            keys.write(b"k" * 10_000)
-        assert int(re.search(r"VmHWM:\s*(\d+) kB", Path(f"/proc/{match.pid}/status").read_text())[1]) < 200_000
-    assert (match.wait(), match.output(), match.log()) == (2, "", f"regfast: key of {size} bytes: allowed 0..65264\n")
+        keys.write(b"a\n" + b"k" * 65_300)
+        keys.flush()
+        status = match.wait()
+    assert (status, match.output()) == (2, "")
+    assert match.log() == "regfast: standard input, line 2: line of more than 65264 bytes\n"
 
 
 def test_owners_begins_with_the_match(ask):

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "core/os/text_file.h"
 #include "gossip/envelope/keyring.h"
 #include "tools/common/table.h"
 #include "tools/regfast/admin/keyring_api.h"
@@ -42,12 +43,14 @@ static int run(const struct cli_options *options, const char *operation, const c
 
 static int run_with_input(const struct cli_options *options, const char *operation)
 {
-    char line[128] = "";
-    if (fgets(line, sizeof(line), stdin) != NULL) {
-        line[strcspn(line, "\r\n")] = '\0';
-    }
-    const int status = line[0] != '\0' ? run(options, operation, line)
-                                       : rf_cli_fail(-EINVAL, "keyring: no key on standard input");
+    enum { LINE_SIZE_MAX = 128 };
+    char line[LINE_SIZE_MAX + RF_LINE_EXTRA_SIZE];
+    struct rf_lines lines = {.file = stdin, .text = line, .size_max = LINE_SIZE_MAX};
+    struct rf_error err;
+    const int status = rf_lines_next(&lines, &err) < 0
+                           ? rf_cli_fail(-EINVAL, "keyring: standard input: %s", err.text)
+                       : lines.size == 0 ? rf_cli_fail(-EINVAL, "keyring: no key on standard input")
+                                         : run(options, operation, line);
     explicit_bzero(line, sizeof(line));
     return status;
 }

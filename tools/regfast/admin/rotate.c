@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "core/encoding/base64.h"
+#include "core/os/text_file.h"
 #include "core/security/secret_file.h"
 #include "gossip/disk/keyring_file.h"
 #include "gossip/envelope/keyring.h"
@@ -173,10 +174,10 @@ static int rotation_read(const char *keyring_path, struct rotation *rotation, st
 {
     struct rf_slice text = {0};
     (void)snprintf(rotation->path, sizeof(rotation->path), "%s.rotation", keyring_path);
-    const int code = rf_secret_file_read(rotation->path, RF_KEY_FINGERPRINT_SIZE, &text, err);
+    const int code = rf_text_file_read(rotation->path, RF_KEY_FINGERPRINT_SIZE, &text, err);
     (void)snprintf(rotation->fingerprint, sizeof(rotation->fingerprint), "%s",
                    code == 0 ? (const char *)text.data : "");
-    rf_secret_file_free(text);
+    rf_text_file_free(text);
     return code < 0 && code != -ENOENT ? rf_error_prefix(err, code, "%s", rotation->path) : 0;
 }
 

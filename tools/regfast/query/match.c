@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/os/text_file.h"
 #include "tools/common/table.h"
 #include "tools/common/terminal.h"
 #include "tools/regfast/print/failure.h"
@@ -187,30 +188,21 @@ static int add_key(struct batch *batch, const char *key, size_t size)
     return batch->count == BATCH_MAX ? flush(batch) : CLI_OK;
 }
 
-/* Each line is a key, even an empty one. An overlong line is only measured, not stored. */
+/* Each line is a key, even an empty one. */
 static int add_lines(struct batch *batch)
 {
-    static char line[REGFAST_KEY_SIZE_MAX];
-    size_t size = 0;
+    static char line[REGFAST_KEY_SIZE_MAX + RF_LINE_EXTRA_SIZE];
+    struct rf_lines lines = {.file = stdin, .text = line, .size_max = REGFAST_KEY_SIZE_MAX};
+    struct rf_error err;
     int status = CLI_OK;
-    int byte = 0;
-    while (status == CLI_OK && (byte = getc_unlocked(stdin)) != EOF) {
-        if (byte == '\n') {
-            status = add_key(batch, line, size);
-            size = 0;
-        } else {
-            if (size < REGFAST_KEY_SIZE_MAX) {
-                line[size] = (char)byte;
-            }
-            size++;
-        }
+    int code = 0;
+    while (status == CLI_OK && (code = rf_lines_next(&lines, &err)) == 1) {
+        status = add_key(batch, line, lines.size);
     }
-    if (status == CLI_OK && ferror(stdin)) {
-        status = rf_cli_fail(-EIO, "cannot read standard input: %s", strerror(errno));
-    } else if (status == CLI_OK && size > 0) {
-        status = add_key(batch, line, size); /* the last line may lack its newline */
+    if (code == -EILSEQ || code == RF_ELIMIT) {
+        return rf_cli_fail(-EINVAL, "standard input, line %zu: %s", lines.number, err.text);
     }
-    return status;
+    return code < 0 ? rf_cli_fail(-EIO, "cannot read standard input: %s", err.text) : status;
 }
 
 static int match_all(struct batch *batch, int keys_count, char **keys)

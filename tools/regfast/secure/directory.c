@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <sys/file.h>
 
+#include "core/os/text_file.h"
 #include "core/security/secret_file.h"
 #include "core/security/tokens.h"
 
@@ -34,7 +35,7 @@ int rf_directory_read(const char *dir, const char *name, struct rf_slice *ret_co
                       struct rf_error *err)
 {
     const char *path = RF_DIRECTORY_PATH(dir, name);
-    const int code = rf_secret_file_read(path, RF_TOKENS_FILE_SIZE_MAX, ret_contents, err);
+    const int code = rf_text_file_read(path, RF_TOKENS_FILE_SIZE_MAX, ret_contents, err);
     if (code == -ENOENT) {
         return rf_error_set(err, code,
                             "%s does not exist; name the directory of regfast secure init", path);
@@ -66,7 +67,7 @@ static int read_pem(const char *dir, const char *name, EVP_PKEY **ret_key, X509 
         (ret_key != NULL ? PEM_read_bio_PrivateKey(bio, ret_key, NULL, NULL) != NULL
                          : PEM_read_bio_X509(bio, ret_certificate, NULL, NULL) != NULL);
     BIO_free(bio);
-    rf_secret_file_free(text);
+    rf_text_file_free(text);
     return is_read ? 0
                    : rf_error_set(err, -EBADMSG, "%s: not a %s in PEM format; restore the file",
                                   RF_DIRECTORY_PATH(dir, name),

@@ -30,7 +30,7 @@ const char *rf_directory_path(const char *dir, const char *name, char ret_path[P
 /* Waits for other commands in this directory, and excludes them until the process ends. */
 RF_NODISCARD int rf_directory_lock(const char *dir, struct rf_error *err);
 
-/* The caller passes *ret_contents to rf_secret_file_free. */
+/* The caller passes *ret_contents to rf_text_file_free. */
 RF_NODISCARD int rf_directory_read(const char *dir, const char *name, struct rf_slice *ret_contents,
                                    struct rf_error *err);
 

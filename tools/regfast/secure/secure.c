@@ -12,7 +12,7 @@
 
 #include "core/base/text.h"
 #include "core/encoding/base64.h"
-#include "core/security/secret_file.h"
+#include "core/os/text_file.h"
 #include "core/security/tokens.h"
 #include "tools/regfast/cluster/findings.h"
 #include "tools/regfast/program.h"
@@ -349,7 +349,7 @@ static int add_token(const char *dir, const char *name, char *token, const char 
     if (code == 0) {
         code = write_tokens(dir, text, line, err);
     }
-    rf_secret_file_free(text);
+    rf_text_file_free(text);
     if (code < 0 && is_created) {
         (void)unlink(RF_DIRECTORY_PATH(dir, file)); /* best effort */
     } else if (is_created) {
@@ -417,7 +417,7 @@ static int run_revoke(const struct cli_options *options, const char *dir, struct
         code =
             write_tokens(dir, rf_slice(start, (size_t)(line - start)), end + (*end == '\n'), err);
     }
-    rf_secret_file_free(text);
+    rf_text_file_free(text);
     if (code == 0) {
         char file[RF_TOKEN_NAME_SIZE_MAX + sizeof(".token")];
         (void)snprintf(file, sizeof(file), "%s.token", name);
