@@ -79,9 +79,6 @@ func TestSnapshotOfSeveralPages(t *testing.T) {
 }
 
 func TestInvalidArguments(t *testing.T) {
-	for _, addrs := range []string{"", "a,,b", "http://a:1", "a:0", "::1", ":1", strings.Repeat("a,", 16) + "a"} {
-		wantError(t, errOf(regfast.NewClient(addrs, nil)), regfast.ErrInvalid)
-	}
 	for _, o := range []regfast.Options{
 		{CAFile: "missing"}, {CAFile: "go.mod"}, {TokenFile: "go.mod"}, {TokenFile: "rft_secret"},
 		{Token: "a", TokenFile: "b"}, {Token: "rft_secret\n"}, {ServerName: "a"}, {Timeout: -1},

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +21,8 @@ const (
 	defaultPort = "9800"
 	maxGiven    = 16
 	maxLearned  = 32
+
+	labelCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
 
 	// hedgeDelay is how long a lookup or a watch waits for one registry before it also tries the next.
 	hedgeDelay = 250 * time.Millisecond
@@ -36,22 +39,58 @@ type target struct {
 	isLearned bool
 }
 
+// parseRegistries parses the user's list, by the rule that tests/vectors/registries checks in every library.
+func parseRegistries(list string) ([]target, error) {
+	var targets []target
+	for entry := range strings.SplitSeq(list, ",") {
+		entry = strings.Trim(entry, " \t\r\n")
+		if entry == "" {
+			continue
+		}
+		if port, ok := strings.CutPrefix(entry, ":"); ok && isPort(port) {
+			entry = "localhost" + entry
+		}
+		t, err := parseTarget(entry)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(targets, t) {
+			targets = append(targets, t)
+		}
+	}
+	if len(targets) == 0 {
+		return nil, fmt.Errorf("%w: no registry given: expected HOST:PORT, with commas between several", ErrInvalid)
+	}
+	return targets, checkRange("the number of registries", len(targets), 1, maxGiven)
+}
+
 // parseTarget accepts HOST:PORT, or HOST with the default port.
 func parseTarget(text string) (target, error) {
 	host, port, err := net.SplitHostPort(text)
 	if err != nil {
 		host, port, err = net.SplitHostPort(text + ":" + defaultPort)
 	}
-	if err != nil {
-		return target{}, fmt.Errorf("%w: registry %q: expected HOST:PORT", ErrInvalid, text)
-	}
-	if host == "" || strings.ContainsAny(host, " /") {
-		return target{}, fmt.Errorf("%w: registry %q: expected HOST:PORT, with a host name or an IP address", ErrInvalid, text)
+	if err != nil || !isHost(host) {
+		return target{}, fmt.Errorf("%w: registry %+q: expected HOST:PORT, with a host name or an IP address; "+
+			"separate addresses with commas, without quotes", ErrInvalid, text)
 	}
 	if !isPort(port) {
-		return target{}, fmt.Errorf("%w: registry %q: expected HOST:PORT, with a port of 1 to 65535", ErrInvalid, text)
+		return target{}, fmt.Errorf("%w: registry %+q: expected HOST:PORT, with a port of 1 to 65535", ErrInvalid, text)
 	}
 	return target{addr: net.JoinHostPort(host, port), givenHost: host}, nil
+}
+
+func isHost(text string) bool {
+	if _, err := netip.ParseAddr(text); err == nil {
+		return true
+	}
+	name := strings.TrimSuffix(text, ".")
+	for label := range strings.SplitSeq(name, ".") {
+		if label == "" || len(label) > 63 || strings.Trim(label, labelCharacters) != "" {
+			return false
+		}
+	}
+	return len(name) <= 253 && name[0] != '-'
 }
 
 func isPort(text string) bool {

@@ -71,6 +71,11 @@ RF_NODISCARD int rf_host_port_parse(const char *text, uint16_t default_port,
 RF_NODISCARD int rf_host_port_parse_bind(const char *text, uint16_t default_port,
                                          struct rf_host_port *ret, struct rf_error *err);
 
+/* The same for an entry of a list of registries, whose host must be an IP address, a host name, or
+ * empty. Otherwise a wrong separator or a quote would become a name that never resolves. */
+RF_NODISCARD int rf_host_port_parse_entry(const char *text, uint16_t default_port,
+                                          struct rf_host_port *ret, struct rf_error *err);
+
 /* Formats "HOST:PORT" or "[V6]:PORT". Returns `text`. */
 const char *rf_host_port_format(const struct rf_host_port *host_port,
                                 char text[RF_HOST_PORT_TEXT_SIZE]);

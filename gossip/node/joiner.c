@@ -31,7 +31,7 @@ int rf_joiner_init(struct rf_joiner *joiner, const char *const *seeds, size_t se
     joiner->seeds_count = seeds_count;
     for (size_t i = 0; i < seeds_count; i++) {
         struct rf_host_port *host_port = &joiner->seeds[i].host_port;
-        int code = rf_host_port_parse(seeds[i], RF_GOSSIP_PORT_DEFAULT, host_port, err);
+        int code = rf_host_port_parse_entry(seeds[i], RF_GOSSIP_PORT_DEFAULT, host_port, err);
         if (code < 0) {
             return rf_error_prefix(err, code, "gossip: seed to join");
         }

@@ -31,7 +31,7 @@ static int entry_init(struct rf_registry *entry, const char *text, size_t size,
     }
     memcpy(entry->text, text, size);
     entry->text[size] = '\0';
-    int code = rf_host_port_parse(entry->text, SERVER_PORT_DEFAULT, &entry->host_port, err);
+    int code = rf_host_port_parse_entry(entry->text, SERVER_PORT_DEFAULT, &entry->host_port, err);
     return code < 0 ? rf_error_prefix(err, code, "registry") : 0;
 }
 

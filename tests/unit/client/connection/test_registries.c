@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include <cmocka.h>
+#include <jansson.h>
 
 static const uint64_t ns_per_ms = 1000000;
 
@@ -44,6 +45,38 @@ static void registries_in_order_are_tried_so_and_each_once(void **state)
         next_is("[::1]:3");
         fail_next(now_ns + 2);
     }
+}
+
+static void lists_agree_with_the_vectors(void **state)
+{
+    (void)state;
+    json_t *vectors = json_load_file(RF_TESTS_DIR "/vectors/registries/lists.json", 0, NULL);
+    assert_true(json_array_size(vectors) > 0);
+    for (size_t i = 0; i < json_array_size(vectors); i++) {
+        const json_t *vector = json_array_get(vectors, i);
+        const json_t *addresses = json_object_get(vector, "addresses");
+        const char *list = json_string_value(json_object_get(vector, "list"));
+        const char *error = json_string_value(json_object_get(vector, "error"));
+        const char *hidden = json_string_value(json_object_get(vector, "hidden"));
+        if (error != NULL) {
+            if (rf_registries_init(&registries, list, true, 1, &err) != -EINVAL ||
+                strstr(err.text, error) == NULL ||
+                (hidden != NULL && strstr(err.text, hidden) != NULL)) {
+                fail_msg("'%s': %s", list, err.text);
+            }
+            continue;
+        }
+        init(list, true, 1);
+        assert_int_equal(registries.count, json_array_size(addresses));
+        for (size_t j = 0; j < registries.count; j++) {
+            char text[RF_HOST_PORT_TEXT_SIZE];
+            struct rf_host_port address = {.port = registries.entries[j].host_port.port};
+            strcpy(address.host, registries.entries[j].trusted_host);
+            assert_string_equal(rf_host_port_format(&address, text),
+                                json_string_value(json_array_get(addresses, j)));
+        }
+    }
+    json_decref(vectors);
 }
 
 struct rf_address __wrap_rf_source_toward(const struct rf_address *peer);
@@ -246,6 +279,7 @@ static void registries_that_are_discovered_come_last_until_they_have_answered(vo
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(lists_agree_with_the_vectors),
         cmocka_unit_test(isolated_registry_is_left_once_in_a_while),
         cmocka_unit_test(registries_in_order_are_tried_so_and_each_once),
         cmocka_unit_test(only_the_first_family_of_a_name_is_shuffled_and_only_without_in_order),

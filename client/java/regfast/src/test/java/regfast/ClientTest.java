@@ -45,7 +45,7 @@ class ClientTest {
     @Test
     void anInvalidOptionIsNamed(@TempDir Path directory) throws IOException {
         refused("registry 'http://a:1'", () -> Client.builder("a, http://a:1"));
-        refused("registry ''", () -> Client.builder(""));
+        refused("no registry", () -> Client.builder(""));
         refused("timeout PT0S", () -> Client.builder("a").timeout(Duration.ZERO));
         refused("needs TLS", () -> Client.builder("a").serverName("b").build());
         Path file = Files.writeString(directory.resolve("file"), "two words");

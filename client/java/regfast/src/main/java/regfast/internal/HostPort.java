@@ -19,6 +19,8 @@ public record HostPort(String host, int port) {
             Pattern.compile("(?:\\[([^\\[\\]\\s/]+)]|([^\\[\\]\\s/:]*)):([0-9]{1,5})");
     private static final Pattern IPV4 =
             Pattern.compile("(?:(?:25[0-5]|2[0-4][0-9]|1?[0-9]?[0-9])(?:\\.(?!$)|$)){4}");
+    private static final Pattern NAME =
+            Pattern.compile("(?!-)(?=.{1,253}\\.?$)(?:[\\w-]{1,63}(?:\\.|$))+");
 
     /** Parses {@code HOST:PORT}, in which an IPv6 address has brackets. */
     public static Optional<HostPort> parse(String text) {
@@ -62,6 +64,11 @@ public record HostPort(String host, int port) {
         } catch (UnknownHostException invalid) {
             return Optional.empty();
         }
+    }
+
+    /** Returns whether the host has the form of a DNS name, in which underscores are allowed. */
+    public boolean hasName() {
+        return NAME.matcher(host).matches();
     }
 
     /** Returns whether the host is missing, or stands for all interfaces. */

@@ -6,6 +6,8 @@ import java.net.ProtocolException;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import regfast.ClusterState;
 import regfast.RegfastException;
@@ -20,6 +22,9 @@ public final class Registries {
     static final int MAX_GIVEN = 16;
     private static final int MAX_LEARNED = 32;
 
+    /** The text between two commas, without the white space around it. */
+    private static final Pattern ENTRY = Pattern.compile("[^, \t\r\n](?:[^,]*[^, \t\r\n])?");
+
     private final List<Target> given;
     private final boolean inOrder;
     private volatile List<Target> learned = List.of();
@@ -29,26 +34,44 @@ public final class Registries {
         this.inOrder = inOrder;
     }
 
-    /** Parses addresses that are separated by commas, or throws IllegalArgumentException. */
+    /**
+     * Parses the user's list, by the rule that tests/vectors/registries checks in every library.
+     *
+     * @throws IllegalArgumentException if it is empty, or an entry is invalid
+     */
     public static List<Target> parse(String addresses) {
         List<Target> targets =
-                Stream.of(addresses.split(",", -1))
-                        .map(String::strip)
-                        .map(Registries::parseOne)
+                ENTRY.matcher(addresses)
+                        .results()
+                        .map(entry -> parseOne(entry.group()))
                         .distinct()
                         .toList();
+        if (targets.isEmpty()) {
+            throw new IllegalArgumentException("no registry given: expected HOST:PORT,...");
+        }
         Checks.range("the number of registries", targets.size(), 1, MAX_GIVEN);
         return targets;
     }
 
     private static Target parseOne(String text) {
-        return HostPort.parse(text)
-                .or(() -> HostPort.parse(text + ":" + DEFAULT_PORT))
-                .filter(address -> !address.host().isEmpty())
+        String entry = text.startsWith(":") ? "localhost" + text : text;
+        return HostPort.parse(entry)
+                .or(() -> HostPort.parse(entry + ":" + DEFAULT_PORT))
+                .filter(address -> address.hasName() || address.ip().isPresent())
                 .map(address -> new Target(address, address.host(), false))
-                .orElseThrow(() ->
-                        new IllegalArgumentException(
-                                "registry '" + text + "': expected HOST:PORT"));
+                .orElseThrow(() -> invalid(text));
+    }
+
+    private static IllegalArgumentException invalid(String entry) {
+        String visible =
+                entry.chars()
+                        .mapToObj(c -> (c < ' ' || c > '~' ? "\\u%04x" : "%c").formatted(c))
+                        .collect(Collectors.joining());
+        return new IllegalArgumentException(
+                "registry '"
+                        + visible
+                        + "': expected HOST:PORT, with a host name or an IP address;"
+                        + " separate addresses with commas, without quotes");
     }
 
     public List<Target> given() {
