@@ -34,6 +34,11 @@ static int load(struct rf_error *err)
     if (reason != NULL) {
         return rf_error_set(err, -ELIBACC, "cannot load libcurl: %s; install libcurl", reason);
     }
+    const curl_version_info_data *version = found.version_info(CURLVERSION_NOW);
+    if (version->version_num < CURL_VERSION_BITS(7, 87, 0)) { /* it may differ from the build's */
+        return rf_error_set(err, -ELIBACC, "libcurl %s is too old; install 7.87 or later",
+                            version->version);
+    }
     const CURLcode code = found.global_init(CURL_GLOBAL_DEFAULT);
     if (code != CURLE_OK) {
         return rf_error_set(err, -ELIBACC, "cannot initialize libcurl: %s",
@@ -65,18 +70,16 @@ bool rf_transfer_open(struct rf_transfer *transfer, CURLM *multi,
         }
         transfer->headers = headers;
     }
-    /* libcurl before 7.87 refuses these two options. */
-    (void)SET(QUICK_EXIT, 1L); /* otherwise closing waits for a stuck DNS lookup */
-    (void)(config->ca_file != NULL && SET(CA_CACHE_TIMEOUT, 0L)); /* to notice a rotated CA */
     return SET(URL, config->url) && SET(PATH_AS_IS, 1L) && SET(PROXY, "") && SET(NOSIGNAL, 1L) &&
+           SET(QUICK_EXIT, 1L) && /* otherwise closing waits for a stuck DNS lookup */
            SET(HTTP_VERSION,
                config->http_version != 0 ? config->http_version : CURL_HTTP_VERSION_1_1) &&
            SET(HTTPHEADER, transfer->headers) && SET(USERAGENT, "regfast/" RF_VERSION) &&
            (config->token == NULL ||
             (SET(HTTPAUTH, (long)CURLAUTH_BEARER) && SET(XOAUTH2_BEARER, config->token))) &&
            SET(SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2) &&
-           (config->ca_file == NULL ||
-            (SET(CAINFO, config->ca_file) && SET(CAPATH, (char *)NULL))) &&
+           (config->ca_file == NULL || (SET(CAINFO, config->ca_file) && SET(CAPATH, (char *)NULL) &&
+                                        SET(CA_CACHE_TIMEOUT, 0L))) && /* to notice a rotated CA */
            SET(TIMEOUT_MS, (long)config->timeout_ms) &&
            SET(CONNECTTIMEOUT_MS, (long)config->connect_timeout_ms) &&
            (config->on_header == NULL ||

@@ -33,7 +33,7 @@ extern struct rf_curl {
 /*
  * Loads and initializes libcurl, unless that has been done. It blocks on the disk.
  * Threads: any.
- * Errors:  -ELIBACC if libcurl is missing or fails to initialize.
+ * Errors:  -ELIBACC if libcurl is missing or too old, or fails to initialize.
  */
 RF_NODISCARD int rf_curl_load(struct rf_error *err);
 

@@ -42,6 +42,12 @@ def test_one_error_names_all_missing_packages(tmp_path):
     assert "Run tools/test" in run("ctest", cwd=build, code=8).stderr
 
 
+def test_a_libcurl_that_raises_sigpipe_is_refused(tmp_path):
+    (tmp_path / "libcurl.pc").write_text("Name: libcurl\nDescription: libcurl\nVersion: 7.86.0\n")
+    result = configure(TOP, tmp_path / "build", env={"PKG_CONFIG_PATH": tmp_path}, code=1)
+    assert missing_packages(result) == {"libcurl4-openssl-dev"} and "libcurl>=7.87" in result.stdout
+
+
 def test_a_missing_pkg_config_is_named(tmp_path):
     assert "pkgconf" in missing_packages(configure(TOP, tmp_path, env={"PKG_CONFIG": "/bin/false"}, code=1))
 

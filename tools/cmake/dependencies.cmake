@@ -46,7 +46,8 @@ if(PROJECT_IS_TOP_LEVEL)
         find_package(CURL CONFIG REQUIRED)
         target_link_libraries(rf_curl INTERFACE $<LINK_ONLY:CURL::libcurl>)
     else() # The programs load libcurl on first use: see net/outbound/curl.h.
-        rf_need_library(CURL libcurl>=7.77 libcurl4-openssl-dev)
+        # Before 7.87, libcurl raises SIGPIPE when a server resets a TLS connection.
+        rf_need_library(CURL libcurl>=7.87 libcurl4-openssl-dev)
         target_include_directories(rf_curl SYSTEM INTERFACE ${RF_CURL_INCLUDE_DIRS})
         target_link_libraries(rf_curl INTERFACE ${CMAKE_DL_LIBS})
     endif()
