@@ -29,6 +29,7 @@ struct rf_http_request {
     int status; /* of the current response; 0 before its status line */
     bool is_grpc;
     bool has_tls;
+    bool is_asked_for_certificate;
     struct rf_grpc_health grpc;
     char verdict[RF_GRPC_HEALTH_TEXT_SIZE];
 };
@@ -98,6 +99,17 @@ static size_t read_header(const char *line, size_t item_size, size_t count, void
     return discard(line, item_size, count, context);
 }
 
+/* Notes the server's CertificateRequest (RFC 8446, section 4). The refusal itself can be lost: in
+ * TLS 1.3 it follows the client's handshake, and a reset of the connection can overtake it. */
+static int read_trace(CURL *easy, curl_infotype type, const char *bytes, size_t size, void *context)
+{
+    (void)easy;
+    enum { CERTIFICATE_REQUEST = 13, HEADER_SIZE = 4 };
+    ((struct rf_http_request *)context)->is_asked_for_certificate |=
+        type == CURLINFO_SSL_DATA_IN && size > HEADER_SIZE && bytes[0] == CERTIFICATE_REQUEST;
+    return 0;
+}
+
 #define SET(option, value) RF_TRANSFER_SET(transfer, option, value)
 
 /* Makes libcurl speak on the caller's socket. */
@@ -146,7 +158,8 @@ static bool configure(struct rf_http_request *request, const struct rf_check_tar
            rf_transfer_open(transfer, request->multi, &config) && use_socket(transfer, request) &&
            (!request->is_grpc || set_grpc_request(transfer, target->path + 1)) &&
            SET(USERAGENT, "regfast-check") && SET(SSLVERSION, (long)CURL_SSLVERSION_DEFAULT) &&
-           SET(SSL_VERIFYPEER, 0L) && SET(SSL_VERIFYHOST, 0L);
+           SET(SSL_VERIFYPEER, 0L) && SET(SSL_VERIFYHOST, 0L) && SET(DEBUGFUNCTION, read_trace) &&
+           SET(DEBUGDATA, request) && SET(VERBOSE, (long)target->has_tls);
 }
 
 struct rf_http_request *rf_http_request_new(const struct rf_check_target *target, int fd)
@@ -184,20 +197,24 @@ static const char *describe(CURLcode code)
     }
 }
 
-/* In TLS 1.3, a server refuses a client without a certificate after that client has finished its
- * handshake. libcurl then reports a failure to receive, and only its text mentions the alert. */
+/* libcurl reports an alert after its own handshake as a failure to receive. */
 static bool has_handshake_failed(const struct rf_http_request *request, CURLcode code)
 {
     return code == CURLE_SSL_CONNECT_ERROR ||
            (request->status == 0 && strstr(request->transfer.error, " alert ") != NULL);
 }
 
+#define ASKS_FOR_CERTIFICATE "the server asks for a client certificate"
+
 /* See struct rf_http_progress. `end` is the result of the transfer, or NULL while it runs. */
 static const char *judge(struct rf_http_request *request, const CURLcode *end)
 {
     const int status = request->status;
     if (status >= 400 || (request->is_grpc && status > 200)) {
-        (void)snprintf(request->verdict, sizeof(request->verdict), "status %d", status);
+        /* nginx completes the handshake without the certificate, and then answers 400. */
+        const bool may_lack_certificate = request->is_asked_for_certificate && status <= 403;
+        (void)snprintf(request->verdict, sizeof(request->verdict), "status %d%s", status,
+                       may_lack_certificate ? "; " ASKS_FOR_CERTIFICATE : "");
         return request->verdict;
     }
     if (status >= 200 && !request->is_grpc) {
@@ -206,8 +223,11 @@ static const char *judge(struct rf_http_request *request, const CURLcode *end)
     if (end == NULL) {
         return NULL;
     }
+    if (request->is_asked_for_certificate && status == 0) {
+        return "no response; " ASKS_FOR_CERTIFICATE;
+    }
     if (has_handshake_failed(request, *end)) {
-        return "TLS handshake failed: wrong scheme, name or client certificate?";
+        return "TLS handshake failed: wrong scheme or server name?";
     }
     /* The handshake has worked, so the verdict for gRPC must not suggest TLS. */
     if (request->is_grpc && request->has_tls && status == 0 && *end != CURLE_WRITE_ERROR) {
@@ -272,12 +292,15 @@ static CURLcode perform(struct rf_transfer *transfer, const struct rf_http_call 
         .timeout_ms = call->timeout_ms,
         .on_body = keep,
         .context = body};
-    const bool is_ready = rf_transfer_open(transfer, NULL, &config) &&
-                          (call->socket_path != NULL ? SET(UNIX_SOCKET_PATH, call->socket_path)
-                                                     : SET(CONNECT_TO, &connect_to)) &&
-                          SET(SSLVERSION, (long)CURL_SSLVERSION_TLSv1_3) &&
-                          SET(CUSTOMREQUEST, call->method) &&
-                          (call->json == NULL || SET(POSTFIELDS, call->json));
+    struct rf_tls_files files = {.paths[RF_TLS_CA] = call->ca_file};
+    rf_tls_files_init(&files); /* so that libcurl gets what the library has read */
+    const bool is_ready =
+        rf_transfer_open(transfer, NULL, &config) && rf_transfer_use_files(transfer, &files) &&
+        (call->socket_path != NULL ? SET(UNIX_SOCKET_PATH, call->socket_path)
+                                   : SET(CONNECT_TO, &connect_to)) &&
+        SET(SSLVERSION, (long)CURL_SSLVERSION_TLSv1_3) && SET(CUSTOMREQUEST, call->method) &&
+        (call->json == NULL || SET(POSTFIELDS, call->json));
+    rf_tls_files_fini(&files);
     return is_ready ? rf_curl.easy_perform(transfer->easy) : CURLE_OUT_OF_MEMORY;
 }
 
