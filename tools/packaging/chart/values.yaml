@@ -84,6 +84,7 @@ podMonitor:
   labels: {}
 
 # For every object, including the pods. The chart's own labels cannot be replaced.
+# Write their values in quotes, because YAML reads 1.0 as 1, and no as false.
 commonLabels: {}
 commonAnnotations: {}
 podLabels: {}

@@ -23,17 +23,28 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $own := last . -}}
 labels:
   {{- range $name, $value := mergeOverwrite dict ($root.Values.commonLabels | default dict) ($own.labels | default dict) (include "regfast.labels" $root | fromYaml) }}
-  {{ quote $name }}: {{ quote $value }}
+  {{ include "regfast.pair" (list "label" $name $value) }}
   {{- end }}
 {{- with mergeOverwrite dict ($root.Values.commonAnnotations | default dict) ($own.annotations | default dict) }}
 annotations:
   {{- range $name, $value := . }}
-  {{ quote $name }}: {{ quote $value }}
+  {{ include "regfast.pair" (list "annotation" $name $value) }}
   {{- end }}
 {{- end }}
 {{- end }}
 
-{{/* Takes the same list. */}}
+{{/* Takes a list of "label" or "annotation", a name and a value. Helm reads a file's numbers as floating-point
+numbers, and so would turn 1.10 into 1.1, and 1000000 into 1e+06. */}}
+{{- define "regfast.pair" -}}
+{{- $name := index . 1 -}}
+{{- $value := last . -}}
+{{- if or (kindIs "map" $value) (kindIs "slice" $value) (and (kindIs "float64" $value) (not (regexMatch "^-?[0-9]+$" (toString $value)))) -}}
+{{- fail (printf "the %s %s is not a string, and Helm has read it as %v; write its value in quotes" (first .) $name $value) -}}
+{{- end -}}
+{{ quote $name }}: {{ quote $value }}
+{{- end }}
+
+{{/* Takes the same list as regfast.labelsAndAnnotations. */}}
 {{- define "regfast.metadata" -}}
 name: {{ include "regfast.name" (first .) }}
 namespace: {{ (first .).Release.Namespace | quote }}
