@@ -514,6 +514,7 @@ void rf_monitor_metrics(const struct rf_request *request)
 /* ---- service discovery ---- */
 
 /* A label name may contain only letters, digits and "_". */
+/* Keys such as a.b and a_b give the same label. The last one, in the order of keys, is written. */
 static void write_meta_labels(struct rf_writer *out, const char *meta)
 {
     struct rf_meta_strings strings;
@@ -524,9 +525,17 @@ static void write_meta_labels(struct rf_writer *out, const char *meta)
                 *c = '_';
             }
         }
-        rf_write(out, ",\"__meta_regfast_meta_");
-        rf_write(out, strings.keys[i]);
-        rf_write_json(out, "\":", strings.values[i]);
+    }
+    for (size_t i = 0; i < strings.count; i++) {
+        bool is_repeated = false;
+        for (size_t later = i + 1; later < strings.count && !is_repeated; later++) {
+            is_repeated = strcmp(strings.keys[i], strings.keys[later]) == 0;
+        }
+        if (!is_repeated) {
+            rf_write(out, ",\"__meta_regfast_meta_");
+            rf_write(out, strings.keys[i]);
+            rf_write_json(out, "\":", strings.values[i]);
+        }
     }
 }
 

@@ -306,6 +306,13 @@ static void one_member_is_returned_with_its_details(void **state)
         "\"source\":\"lease\",\"ttl\":9,\"instance\":7,\"meta\":{\"a.b\":\"\\\"\",\"zone\":\"\"}");
     assert_has(get("/v1/groups/web/members/web-1"), "\"source\":\"gossip\",\"meta\":{}");
     assert_has(get("/v1/sd/prometheus?group=db"), "\"__meta_regfast_meta_a_b\":\"\\\"\"");
+
+    struct rf_member twice = member;
+    twice.meta = "a.b=1\na0=2\na_b=3\n";
+    assert_int_equal(rf_member_table_put(table, &twice, NULL), 1);
+    publish();
+    assert_has(get("/v1/sd/prometheus?group=db"),
+               "\"lease\",\"__meta_regfast_meta_a0\":\"2\",\"__meta_regfast_meta_a_b\":\"3\",");
 }
 
 static void a_group_that_may_exist_is_awaited(void **state)
