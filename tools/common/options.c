@@ -111,7 +111,7 @@ static int check_address(const char *name, const char *text, uint16_t port_defau
         return code;
     }
     code = is_bind ? rf_host_port_parse_bind(text, port_default, &host_port, err)
-                   : rf_host_port_parse(text, port_default, &host_port, err);
+                   : rf_host_port_parse_entry(text, port_default, &host_port, err);
     return code == 0 ? 0 : refuse_address(name, text, is_bind ? 0 : 1, code, err);
 }
 
