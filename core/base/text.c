@@ -110,6 +110,21 @@ static bool is_invisible(uint32_t character)
            character == 0x202f || character == 0x2060 || character == 0x3000 || character == 0xfeff;
 }
 
+bool rf_text_is_padded(const char *text)
+{
+    bool is_blank = false;
+    for (const char *at = text; *at != '\0';) {
+        uint32_t character;
+        const size_t size = rf_text_character(at, &character);
+        is_blank = size > 0 && (character == ' ' || is_invisible(character));
+        if (is_blank && at == text) {
+            break;
+        }
+        at += size > 0 ? size : 1;
+    }
+    return is_blank;
+}
+
 enum { ESCAPE_SIZE = 4 }; /* \xNN */
 
 /*

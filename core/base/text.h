@@ -30,6 +30,10 @@ bool rf_text_is_equal(const char *a, const char *b);
 /* Decodes the first character of `text`. Returns its size, 1..4 bytes, or 0 for invalid UTF-8. */
 size_t rf_text_character(const char *text, uint32_t *ret_character);
 
+/* Whether `text` begins or ends with a space, or with a character that looks like one or like
+ * nothing, such as a byte order mark. */
+bool rf_text_is_padded(const char *text);
+
 /*
  * The functions below keep unsafe characters out of terminals and logs: control characters
  * (including U+0080 to U+009F), line separators, bidirectional formatting characters such as

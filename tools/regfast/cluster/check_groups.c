@@ -528,12 +528,12 @@ static void check_token(const struct scan *scan, const char *group,
 static bool was_reported(const struct cli_findings *earlier, const char *group)
 {
     static const enum cli_check checks[] = {
-        CLI_CHECK_GROUP_DOWN, CLI_CHECK_PANIC,           CLI_CHECK_FAILED,
-        CLI_CHECK_UNHEALTHY,  CLI_CHECK_DRAINED,         CLI_CHECK_SHARES,
-        CLI_CHECK_EMPTY,      CLI_CHECK_FENCING_TOKEN,   CLI_CHECK_LOOPBACK,
-        CLI_CHECK_LOAD,       CLI_CHECK_KEYS_LOST,       CLI_CHECK_CANNOT_RECEIVE,
-        CLI_CHECK_STUCK_MOVE, CLI_CHECK_HANDOVER_SECRET, CLI_CHECK_HOST_TIMEOUT,
-        CLI_CHECK_UNREACHABLE};
+        CLI_CHECK_GROUP_DOWN,  CLI_CHECK_PANIC,           CLI_CHECK_FAILED,
+        CLI_CHECK_UNHEALTHY,   CLI_CHECK_DRAINED,         CLI_CHECK_SHARES,
+        CLI_CHECK_EMPTY,       CLI_CHECK_FENCING_TOKEN,   CLI_CHECK_LOOPBACK,
+        CLI_CHECK_LOAD,        CLI_CHECK_KEYS_LOST,       CLI_CHECK_CANNOT_RECEIVE,
+        CLI_CHECK_STUCK_MOVE,  CLI_CHECK_HANDOVER_SECRET, CLI_CHECK_HOST_TIMEOUT,
+        CLI_CHECK_UNREACHABLE, CLI_CHECK_PADDED_NAME};
     bool is_found = false;
     for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]) && !is_found; i++) {
         is_found = rf_cli_findings_have(earlier, checks[i], group);
@@ -617,6 +617,7 @@ static void check_each_group(struct scan *scan)
             check_handover(scan, group->name, list);
             check_loopback(scan, group->name, list);
             check_host_timeouts(scan, group->name, list);
+            rf_cli_check_names(group->name, list, scan->findings);
             check_shares(scan, group->name, list);
             rf_cli_check_load(group->name, list, scan->findings);
             check_zones(scan, group->name, list);

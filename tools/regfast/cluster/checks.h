@@ -21,6 +21,10 @@ bool rf_cli_check_groups(const struct cli_cluster *cluster, const struct cli_fin
 void rf_cli_check_load(const char *group, const struct regfast_member_list *list,
                        struct cli_findings *findings);
 
+/* Names a group, a zone or an id that has a space or an invisible character at one end. */
+void rf_cli_check_names(const char *group, const struct regfast_member_list *list,
+                        struct cli_findings *findings);
+
 /* The members that -connect tries. Zero it. The fields are private to check_addresses.c. */
 struct cli_targets {
     struct cli_target *items;

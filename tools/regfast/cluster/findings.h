@@ -58,6 +58,7 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(DRAINED, "drained_members", "RegfastDrainForgotten", true)         \
     X(LOOPBACK, "loopback_members", NULL, true)                          \
     X(HANDOVER_SECRET, "handover_secret", NULL, true)                    \
+    X(PADDED_NAME, "padded_name", NULL, true)                            \
     X(SHARES, "shares", "RegfastSharesUneven", true)                     \
     X(LOAD, "load", NULL, true)                                          \
     X(PINS, "pins", NULL, true)                                          \

@@ -7,6 +7,7 @@
 #include "core/base/entries.h"
 #include "core/base/text.h"
 #include "tools/common/suggest.h"
+#include "tools/regfast/cluster/findings.h"
 #include "tools/regfast/print/gossip_port.h"
 
 enum {
@@ -68,11 +69,12 @@ static int fail_group(struct regfast_client *client, const char *group, const ch
     }
     const char *server = regfast_last_registry(client);
     int status =
-        exists ? rf_cli_fail(
-                     REGFAST_ENOTFOUND,
-                     "group '%s' has no member in its ring; regfast members %s shows their states",
-                     group, group)
-               : fail_no_group(server, group, list);
+        exists
+            ? rf_cli_fail(
+                  REGFAST_ENOTFOUND,
+                  "group '%s' has no member in its ring; regfast members %s%s shows their states",
+                  group, group[0] == '-' ? "-- " : "", CLI_WORD(group))
+            : fail_no_group(server, group, list);
     regfast_group_list_free(list);
     return status;
 }
