@@ -36,7 +36,7 @@ struct rf_saved_state {
     struct rf_lease_settings settings;
     struct rf_map batch;   /* read since the last end of a batch; without a record: removed */
     struct rf_map members; /* as of that end */
-    uint64_t saved_ms;     /* of that end */
+    uint64_t saved_ms;     /* of that end; 0: the file does not have it */
     bool is_complete;      /* a batch has ended */
 };
 
@@ -120,7 +120,7 @@ static bool load(void *context, const void *message)
     if (entry->removed != NULL) {
         return set_member(&state->batch, entry->removed->group, entry->removed->id, NULL);
     }
-    if (entry->saved_ms != 0) {
+    if (entry->is_end || entry->saved_ms != 0) {
         return end_batch(state, entry->saved_ms);
     }
     return true;
@@ -427,7 +427,10 @@ int rf_ring_snapshot_open(struct rf_ring_snapshot *snapshot, struct rf_lease_sha
         goto done;
     }
     if (state.is_complete) {
-        restored.saved_ms = state.saved_ms;
+        /* The file's own time is too late if a batch was lost, so it is only the substitute. */
+        const uint64_t modified_ms =
+            (uint64_t)status.st_mtim.tv_sec * 1000 + (uint64_t)status.st_mtim.tv_nsec / RF_MS;
+        restored.saved_ms = state.saved_ms != 0 ? state.saved_ms : modified_ms;
         restored.settings = state.settings;
     } else if (has_file) {
         /* An incomplete member list would map keys to wrong owners. */
