@@ -443,6 +443,10 @@ static int parse_seal(const json_t *root, struct rf_etcd_seal *seal, struct rf_e
     for (; *digest != '\0'; digest++) {
         seal->digest = seal->digest << 4 | (unsigned)(strchr(digits, *digest) - digits);
     }
+    if (strcmp(placement, "v1") == 0) { /* it matches no members, but its token must be exceeded */
+        seal->digest = -seal->digest;
+        placement = "v2";
+    }
     return rf_placement_spec_parse(placement, &seal->placement, err);
 }
 

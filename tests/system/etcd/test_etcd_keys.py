@@ -208,6 +208,16 @@ def test_a_seal_whose_placement_is_edited_gets_a_new_token(cluster, etcd):
     assert registry.get("/v1/groups/web")["placement"] == "ketama"
 
 
+def test_a_seal_for_v1_is_replaced_with_a_greater_token_also_if_it_is_ahead_of_the_clock(cluster, etcd):
+    etcd.put(key("a"), endpoint())
+    first = cluster.registry("-etcd", etcd.urls)
+    token = await_token(first, "a") + 10**9
+    first.stop()
+    etcd.put("regfast/seals/web", seal(etcd) | {"placement": "v1", "token": token})
+    assert await_token(cluster.registry("-etcd", etcd.urls), "a") > token
+    assert seal(etcd)["placement"] == "v2"
+
+
 def test_a_list_has_pages(cluster, etcd):
     names = [f"m{number}" for number in range(2100)]
     for start in range(0, len(names), 100):
