@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """The files of regfast.saving: their format, what blocks a start, and the command that resolves it."""
 
+import base64
+import json
 import re
 import signal
 import struct
@@ -119,28 +121,13 @@ def test_values_in_doubt_are_reported_before_a_value_that_decode_rejects(group):
     group.assert_blocked(f"{group.write('2.map', VALUES, in_doubt=True)} has values in doubt", BAD_KEY=1)
 
 
-@pytest.mark.parametrize(
-    "name, text",
-    [
-        ("saved/2.jsonl", '{"key": "alice", "value": "MQ==", "in_doubt": false}\n'),
-        ("saved/2.unfinished", '{"key": "alice", "va'),
-        ("saved/2.map", "regfast map 2\n"),
-    ],
-    ids=["earlier", "unfinished", "later"],
-)
-def test_a_file_of_another_release_is_neither_restored_nor_discarded(group, name, text):
-    group.write("1.map", VALUES, in_doubt=True)
-    file = group.directory / name
-    file.write_text(text)
+def test_a_file_of_a_later_release_is_neither_restored_nor_discarded(group):
+    file = group.write("1.map", VALUES, in_doubt=True).with_name("2.map")
+    file.write_text("regfast map 2\n")
     contents = group.contents()
-    message = f"{file} has the format of another release; start that release, and change it by a rolling restart"
+    message = f"{file} has the format of a later release; start that release, and change it by a rolling restart"
     assert message in group.refused_start() and message in group.command("discard", code=1).stderr
     assert group.contents() == contents
-
-
-def test_an_empty_file_of_the_previous_release_is_ignored(group):
-    group.write("1.map", VALUES).with_name("2.jsonl").touch()
-    assert served([group.start("a")], VALUES) == VALUES
 
 
 @pytest.mark.parametrize("key", [b"bob", b"-a 'b\\\0\xff\n"], ids=["plain", "binary"])
@@ -167,6 +154,76 @@ def test_the_guides_server_prints_only_the_reason_of_a_refused_start(group):
     )
     group.write("1.map", VALUES, in_doubt=True)
     group.assert_blocked("has values in doubt", example=program)
+
+
+# ---- the JSON lines of release 0.6; tests/compatibility has a file of the real program ----
+
+
+def write_lines(group, name, values, in_doubt=False):
+    file = group.directory / name
+    file.parent.mkdir(exist_ok=True)
+    with file.open("a") as output:
+        for key, value in values.items():
+            encoded = base64.b64encode(json.dumps(value).encode()).decode()
+            print(json.dumps({"key": key, "value": encoded, "in_doubt": in_doubt}), file=output)
+    return file
+
+
+def test_the_files_of_both_releases_are_restored_together(group):
+    group.write("1.map", {"other": NEW})
+    write_lines(group, "saved/2.jsonl", VALUES)
+    write_lines(group, "saved/3.jsonl", {})
+    write_lines(group, "refused-1/4.jsonl", {})
+    assert group.command("list").stdout == "Nothing is in doubt.\nThe next start restores 31 values.\n"
+    member, values = group.start("a"), VALUES | {"other": NEW}
+    assert served([member], values) == values
+    stop(member)
+    assert group.saved() == values and not list(group.directory.glob("saved/*.jsonl"))
+
+
+@pytest.mark.parametrize("action, kept", [("accept", {"doubtful": OLD, "\udcff\0\u00e4": OLD}), ("discard", {})])
+def test_lines_in_doubt_wait_for_the_command(group, action, kept):
+    write_lines(group, "saved/1.jsonl", {"both": OLD, "doubtful": OLD}, in_doubt=True)
+    file = write_lines(group, "saved/1.jsonl", {"sure": NEW})
+    group.write("2.map", {"both": NEW})
+    group.assert_blocked(f"{file} has values in doubt")
+    write_lines(group, "refused-1/3.jsonl", {"\udcff\0\u00e4": OLD})
+    assert "'both': in doubt in 1.jsonl, unmarked in 2.map" in group.command("list").stdout
+    group.command(action)
+    assert group.saved() == {"both": NEW, "sure": NEW} | kept and not list(group.directory.glob("saved/*.jsonl"))
+
+
+def test_a_key_in_the_files_of_both_releases_needs_a_choice(group):
+    group.write("1.map", {"both": OLD})
+    group.assert_blocked(f"{write_lines(group, 'saved/2.jsonl', {'both': NEW})} has repeated keys")
+    assert "'both' has values in 1.map and 2.jsonl" in group.command("accept", code=1).stderr
+    group.command("accept", "--prefer", "2.jsonl")
+    assert group.saved() == {"both": NEW}
+
+
+@pytest.mark.parametrize(
+    "name, damage, problem, kept",
+    [
+        ("1.unfinished", lambda data: data[:-9], "is unfinished", "ab"),
+        ("1.jsonl", lambda data: data[:-9], "is damaged", "ab"),
+        ("1.jsonl", lambda data: bytes(9) + data[9:], "is damaged", "bc"),
+        ("1.jsonl", lambda data: data.replace(b'"b", "value": "', b'"b", "value": "?'), "is damaged", "ac"),
+    ],
+    ids=["unfinished", "cut", "start", "value"],
+)
+def test_a_damaged_line_blocks_the_start_and_costs_no_other(group, name, damage, problem, kept):
+    file = write_lines(group, f"saved/{name}", dict.fromkeys("abc", OLD))
+    file.write_bytes(damage(file.read_bytes()))
+    group.assert_blocked(f"{file} {problem}")
+    group.command("discard")
+    assert group.saved() == dict.fromkeys(kept, OLD)
+
+
+def test_the_largest_line_is_read_and_converted(group):
+    values = {"\0" * 65264: "x" * ((16 << 20) - 2)}
+    write_lines(group, "saved/1.jsonl", values, in_doubt=True)
+    group.command("accept")
+    assert group.saved() == values
 
 
 # ---- the command ----

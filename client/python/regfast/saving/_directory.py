@@ -22,12 +22,13 @@ from urllib.parse import quote, unquote
 
 from .._library import FilePath
 from .._store import Pairs
-from ._format import is_of_another_release, write_values
+from ._format import is_of_later_release, write_values
 from ._locks import Locks, lock_named
 
 DAMAGED = "is damaged or incomplete, or is not a file of saved values"
 HAS_DOUBTS = "has values in doubt"
 HAS_REPEATED_KEYS = "has repeated keys"
+FINISHED_SUFFIXES = ".map", ".jsonl"
 QUOTED_ID_SIZE_MAX = 200  # The name of a file has at most 255 bytes.
 
 
@@ -119,11 +120,11 @@ class Directory:
         return [file for file in files if file.suffix != ".jsonl" or file.lstat().st_size > 0]
 
     def readable_files(self) -> list[Path]:
-        """Like `files`, but raises StartError if another release has written one."""
+        """Like `files`, but raises StartError if a later release has written one."""
         files = self.files()
-        for file in filter(is_of_another_release, files):
+        for file in filter(is_of_later_release, files):
             raise StartError(
-                f"{file} has the format of another release; start that release, and change it by a rolling restart, "
+                f"{file} has the format of a later release; start that release, and change it by a rolling restart, "
                 "or move the file away to give up its values"
             )
         return files
@@ -133,12 +134,12 @@ class Directory:
             return "is in doubt, because the group has run without it"
         if file.suffix == ".unfinished":
             return "is unfinished, so only its whole blocks can be kept"
-        if file.suffix != ".map":
+        if file.suffix not in FINISHED_SUFFIXES:
             return "is in doubt, because no member gives a file such a name"
         return None
 
     def is_in_doubt(self, file: Path) -> bool:
-        return file.parent != self.saved or file.suffix not in (".map", ".unfinished")
+        return file.parent != self.saved or file.suffix not in (*FINISHED_SUFFIXES, ".unfinished")
 
     def write(self, file: Path, unfinished: Path, unmarked: Pairs, in_doubt: Pairs) -> None:
         """The file gets its name only when all of it is on the disk."""

@@ -5,8 +5,12 @@ The file has the line MAGIC, and then blocks. A block has a CRC-32 of all its fu
 values, the size of its body, and the body. The body has the size of each key and value in turn, and then these
 themselves. The last block has the kind END, the number of values in the file, and no body. All numbers have 32 bits,
 and are little-endian.
+
+Release 0.6 wrote a line of JSON for each value, without a checksum or an end mark. Such files are only read.
 """
 
+import base64
+import json
 import re
 import struct
 import zlib
@@ -19,6 +23,7 @@ from .._library import KEY_SIZE_MAX, VALUE_SIZE_MAX
 from .._store import Pairs
 
 MAGIC = b"regfast map 1\n"
+LINE_START = b'{"key"'
 CHECKSUM = struct.Struct("<I")
 HEAD = struct.Struct("<III")
 UNMARKED, IN_DOUBT, END = 1, 2, 3
@@ -70,13 +75,12 @@ def checksum_of(head: bytes, body: bytes) -> bytes:
     return CHECKSUM.pack(zlib.crc32(body, zlib.crc32(head)))
 
 
-def is_of_another_release(file: Path) -> bool:
-    """Recognizes a later version of the format, and the JSON lines of release 0.6."""
+def is_of_later_release(file: Path) -> bool:
     if not file.is_file():
         return False
     with file.open("rb") as source:
         start = source.read(2 * len(MAGIC))
-    return not start.startswith(MAGIC) and re.match(rb'regfast map \d+\n|\{"key"', start) is not None
+    return not start.startswith(MAGIC) and re.match(rb"regfast map \d+\n", start) is not None
 
 
 def read_blocks(file: Path) -> Iterator[Block | None]:
@@ -85,7 +89,13 @@ def read_blocks(file: Path) -> Iterator[Block | None]:
         yield None
         return
     with file.open("rb") as source:
-        if source.read(len(MAGIC)) != MAGIC:
+        start = source.read(len(MAGIC))
+        if start != MAGIC:
+            # An unfinished file has another suffix, and a damaged one may have another start.
+            if start.startswith(LINE_START) or file.suffix == ".jsonl":
+                source.seek(0)
+                yield from map(parse_line, source)
+                return
             yield None
         total = 0
         while True:
@@ -114,6 +124,15 @@ def parse_block(kind: int, count: int, body: bytes) -> Block | None:
         return None
     fields = [body[begin:end] for begin, end in pairwise(offsets)]
     return Block(fields[::2], fields[1::2], kind == IN_DOUBT)
+
+
+def parse_line(line: bytes) -> Block | None:
+    try:
+        fields = json.loads(line)
+        key = fields["key"].encode(errors="surrogateescape")
+        return Block([key], [base64.b64decode(fields["value"], validate=True)], bool(fields["in_doubt"]))
+    except (ValueError, LookupError, TypeError, AttributeError):
+        return None
 
 
 def read_entries(file: Path) -> Iterator[tuple[bytes, bytes, bool]]:
