@@ -107,6 +107,29 @@ static char *reserve(struct rf_group_decoder *decoder, size_t size)
     return texts;
 }
 
+RfPeer__Record rf_group_convert_member(const RfGroups__FirstMember *saved)
+{
+    RfPeer__Record record = RF_PEER__RECORD__INIT;
+    record.id = saved->id;
+    record.addr = saved->addr;
+    record.has_weight = saved->weight[0] != '\0';
+    if (!rf_member_parse_number(saved->replicas, &record.weight)) {
+        record.weight = RF_REPLICAS_DEFAULT;
+    }
+    record.hash_key = saved->hash_key;
+    record.placement = saved->placement;
+    record.meta = saved->meta;
+    record.output = saved->output;
+    record.state = saved->state;
+    record.unhealthy = saved->unhealthy;
+    record.failure = saved->failure;
+    record.reason = saved->reason;
+    record.since_ms = saved->since_ms;
+    record.instance = saved->instance;
+    record.ttl = saved->ttl;
+    return record;
+}
+
 static bool decode_member(struct rf_group_decoder *decoder, const RfGroups__Entry *entry)
 {
     const RfPeer__Record *saved = entry->member;

@@ -32,6 +32,9 @@ struct rf_group_decoder {
  * does not, or -ENOMEM. A completed report borrows its name from `entry`. */
 int rf_group_decode(struct rf_group_decoder *decoder, const RfGroups__Entry *entry);
 
+/* Converts a member of the file's first format. The result borrows its strings. */
+RfPeer__Record rf_group_convert_member(const RfGroups__FirstMember *saved);
+
 /* Frees the decoder's memory. */
 void rf_group_decoder_fini(struct rf_group_decoder *decoder);
 

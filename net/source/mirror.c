@@ -736,6 +736,18 @@ static bool load(void *context, const void *message)
     return code == 0;
 }
 
+static bool load_first(void *context, const void *message)
+{
+    const RfGroups__FirstMember *saved = ((const RfGroups__FirstEntry *)message)->member;
+    if (saved == NULL) {
+        return true;
+    }
+    RfPeer__Record member = rf_group_convert_member(saved);
+    RfGroups__Entry entry = RF_GROUPS__ENTRY__INIT;
+    entry.member = &member;
+    return load(context, &entry);
+}
+
 static int open_file(struct rf_mirror *mirror, struct rf_error *err)
 {
     const struct rf_log_file_config config = {.dir_fd = mirror->config.data_dir_fd,
@@ -744,6 +756,8 @@ static int open_file(struct rf_mirror *mirror, struct rf_error *err)
                                               .log = mirror->config.log,
                                               .failing = &mirror->save_failing,
                                               .load = load,
+                                              .first_type = &rf_groups__first_entry__descriptor,
+                                              .load_first = load_first,
                                               .encode = encode,
                                               .context = mirror};
     const int code = rf_log_file_open(&config, &mirror->file, err);

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "core/base/alloc.h"
@@ -23,6 +24,7 @@
 #include "core/os/saved_file.h"
 
 static const char header[] = {'R', 'F', 'L', 'G', 1};
+static const char single_header[] = {'R', 'F', 'S', 'N', 1};
 
 enum {
     PREFIX_SIZE = 8,
@@ -115,6 +117,44 @@ static bool is_torn(struct rf_slice record, FILE *in)
     return true;
 }
 
+/* Returns 1, RF_EMALFORMED or -ENOMEM. `type` may be NULL. */
+static int unpack(const ProtobufCMessageDescriptor *type, struct rf_slice bytes,
+                  bool (*load)(void *context, const void *message), void *context)
+{
+    errno = 0; /* protobuf-c returns NULL also if an allocation fails */
+    ProtobufCMessage *message =
+        type != NULL ? protobuf_c_message_unpack(type, NULL, bytes.size, bytes.data) : NULL;
+    if (message == NULL) {
+        return errno == ENOMEM ? -ENOMEM : RF_EMALFORMED;
+    }
+    const bool is_loaded = load(context, message);
+    protobuf_c_message_free_unpacked(message, NULL);
+    return is_loaded ? 1 : -ENOMEM;
+}
+
+/* Loads what follows `single_header`. Returns 0, RF_EMALFORMED or -errno. */
+static int load_single_message(const struct rf_log_file_config *config, FILE *in)
+{
+    struct stat status;
+    if (fstat(fileno(in), &status) < 0) {
+        return -errno;
+    }
+    uint8_t crc[4];
+    if (status.st_size > INT32_MAX || fread(crc, sizeof(crc), 1, in) != 1) { /* protobuf's limit */
+        return RF_EMALFORMED;
+    }
+    uint8_t *bytes = malloc((size_t)status.st_size);
+    if (bytes == NULL) {
+        return -ENOMEM;
+    }
+    const struct rf_slice message = rf_slice(bytes, fread(bytes, 1, (size_t)status.st_size, in));
+    const int code = rf_load_le32(crc) == rf_crc32(message.data, message.size)
+                         ? unpack(config->first_type, message, config->load_first, config->context)
+                         : RF_EMALFORMED;
+    free(bytes);
+    return code < 0 ? code : 0;
+}
+
 /* Returns 1 after a message, 0 at the end, RF_EMALFORMED or -ENOMEM. The caller checks ferror. */
 static int load_message(const struct rf_log_file_config *config, FILE *in)
 {
@@ -131,15 +171,11 @@ static int load_message(const struct rf_log_file_config *config, FILE *in)
     if (!has_record(record, size)) {
         return is_torn(record, in) ? 0 : RF_EMALFORMED;
     }
-    errno = 0; /* protobuf-c returns NULL also if an allocation fails */
-    ProtobufCMessage *message =
-        protobuf_c_message_unpack(config->type, NULL, size, bytes + PREFIX_SIZE);
-    if (message == NULL) {
-        return errno == ENOMEM ? -ENOMEM : RF_EMALFORMED;
-    }
-    const bool is_loaded = config->load(config->context, message);
-    protobuf_c_message_free_unpacked(message, NULL);
-    return is_loaded ? 1 : -ENOMEM;
+    const struct rf_slice message = rf_slice_after(record, PREFIX_SIZE);
+    const int code = unpack(config->type, message, config->load, config->context);
+    return code == RF_EMALFORMED
+               ? unpack(config->first_type, message, config->load_first, config->context)
+               : code;
 }
 
 /* Returns 0, RF_EMALFORMED or -errno. */
@@ -155,9 +191,11 @@ static int read_file(const struct rf_log_file_config *config)
         return -ENOMEM;
     }
     char start[sizeof(header)];
-    int code = fread(start, sizeof(start), 1, in) == 1 && memcmp(start, header, sizeof(start)) == 0
-                   ? 1
-                   : RF_EMALFORMED;
+    const bool has_start = fread(start, sizeof(start), 1, in) == 1;
+    int code = has_start && memcmp(start, header, sizeof(start)) == 0 ? 1 : RF_EMALFORMED;
+    if (has_start && memcmp(start, single_header, sizeof(start)) == 0) {
+        code = load_single_message(config, in);
+    }
     while (code == 1) {
         code = load_message(config, in);
     }

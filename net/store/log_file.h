@@ -7,6 +7,10 @@
  * Numbers are little-endian. A thread of its own writes the file, so a slow disk delays nothing
  * else. It appends what has changed, and replaces the file atomically with its first write, after
  * a failure, and when the file has tripled.
+ *
+ * The first form of registry.snapshot is only read:
+ *
+ *     "RFSN" | version u8 | CRC-32 of the message u32 | message
  */
 #ifndef RF_NET_STORE_LOG_FILE_H
 #define RF_NET_STORE_LOG_FILE_H
@@ -40,6 +44,11 @@ struct rf_log_file_config {
 
     /* Gets each message of the existing file, in order. Returns false if out of memory. */
     bool (*load)(void *context, const void *message);
+
+    /* Optional. The type of the messages in the file's first format, and the `load` for them. It
+     * gets the message of an "RFSN" file, and each message that is not of `type`. */
+    const ProtobufCMessageDescriptor *first_type;
+    bool (*load_first)(void *context, const void *message);
 
     /* Optional. Called after the last `load` of an existing file. Returns false if a part of the
      * file was not used; the file is then kept (see rf_log_file_open). */

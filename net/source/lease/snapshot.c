@@ -126,6 +126,21 @@ static bool load(void *context, const void *message)
     return true;
 }
 
+static bool load_first(void *context, const void *message)
+{
+    struct rf_saved_state *state = ((struct rf_ring_snapshot *)context)->loaded;
+    const RfPeer__FirstSnapshot *file = message;
+    RfPeer__Snapshot settings = RF_PEER__SNAPSHOT__INIT;
+    settings.size = file->size;
+    settings.size_estimate = file->size_estimate;
+    settings.panic_threshold = file->panic_threshold;
+    bool is_loaded = load(context, &settings);
+    for (size_t i = 0; is_loaded && i < file->n_members; i++) {
+        is_loaded = load_member(state, file->members[i]);
+    }
+    return is_loaded && end_batch(state, 0);
+}
+
 static bool on_loaded(void *context)
 {
     const struct rf_ring_snapshot *snapshot = context;
@@ -411,6 +426,8 @@ int rf_ring_snapshot_open(struct rf_ring_snapshot *snapshot, struct rf_lease_sha
                                             .log = shared->log,
                                             .failing = &shared->counters.ring_snapshot_failing,
                                             .load = load,
+                                            .first_type = &rf_peer__first_snapshot__descriptor,
+                                            .load_first = load_first,
                                             .on_loaded = on_loaded,
                                             .encode = encode,
                                             .context = snapshot};
