@@ -185,6 +185,7 @@ def test_a_restart_with_saved_members_stays(cluster):
 
 def test_a_restart_that_has_lost_the_option_answers_nothing_and_keeps_its_members(cluster):
     registry, peer = stop_with_saved_member(cluster, *CRC32)
+    assert (cluster.dir / "data/other-placement").read_bytes() == b"", "later releases must know this file"
     for _ in range(2):
         refused = start(cluster, "-registries", peer.gossip, "-data-dir", cluster.dir / "data", name="saved")
         assert_refused(refused)
