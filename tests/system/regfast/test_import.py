@@ -144,6 +144,33 @@ class TestLists(Case):
             assert (run.returncode, run.stdout) == (2, ""), arguments
             assert text in run.stderr
 
+    @pytest.mark.parametrize(
+        "cause, lists",
+        [
+            (
+                "HOST:PORT=WEIGHT@NAME",
+                ["a:6379:2", "a:6379:2 one", "a:11211:1@one", "[::1]:6379:2", "::1:6379:2", "/run/a.sock:2"],
+            ),
+            ("a space; write each as", ["a:80 b:80", "a:80=1 b:80=2", "a:80@x b:80", "a:80 weight=2"]),
+            ("with commas", ["a:80;b:80", "a:80@app1;", '"a:80,b:80"', "a:80,\u00a0b:80", "a:80\uff0cb:80"]),
+            ("several addresses", ["127.0.0.1:80@localhost,[::1]:80@localhost"]),
+        ],
+    )
+    def test_text_from_a_configuration_does_not_become_a_name(self, cause, lists):
+        for servers in lists:
+            for command in "match", "import":
+                run = self.regfast(command, "-placement", "ketama", "-servers", servers, "-", text="key")
+                assert (run.returncode, run.stdout) == (2, "") and cause in run.stderr, servers
+
+    def test_names_with_several_colons_stay_valid(self):
+        for placement, servers in [
+            ("ketama", "a:11211:11211 a:1@b:6379:2 a/10.0.0.1:6379:11211 /run/a: /run/a:0 ::1:6379 ::1:80 [::1]:80"),
+            ("haproxy", "::1:80 2001:db8::1:80 2001:db8::1:1234:80 1:2:3:4:5:6:7:8:80"),
+            ("nginx", "unix:/run/a:1"),
+        ]:
+            for server in servers.split():
+                assert self.sample(placement, server, ["key"]) == f"key\t{server.split('@')[0]}\n"
+
 
 class TestSamples(Case):
     THREE = "a:80,b:80=2,c:80"
@@ -296,15 +323,15 @@ class TestCommands(Case):
         assert self.measure("a:1,b:1,c:1,down:1", log, code=1)["placement"] == "nginx"
 
     def test_names_are_quoted_and_only_servers_with_a_weight_are_registered(self):
-        servers = "10.0.0.1:1=2@it's;*,[::1]:2,$(x) `y`,down:1=0"
+        servers = "10.0.0.1:1=2@it's&*,[::1]:2,$(x)`y`,down:1=0"
         keys = [f"{path}{{{i * 7919}}}" for i, path in enumerate(PATHS)]
         registry, placement = self.check_commands(
             servers, self.write("log", self.sample("ketama:murmur:tag={}", servers, keys)), "a;b"
         )
         assert {(name, m["addr"], m["hash_key"], m["weight"]) for name, m in registry.members("a;b").items()} == {
-            ("10.0.0.1:1", "10.0.0.1:1", "it's;*", 2),
+            ("10.0.0.1:1", "10.0.0.1:1", "it's&*", 2),
             ("[::1]:2", "[::1]:2", "[::1]:2", 1),
-            ("$(x) `y`", "10.9.9.9:1", "$(x) `y`", 1),
+            ("$(x)`y`", "10.9.9.9:1", "$(x)`y`", 1),
         }
         assert placement == "ketama:murmur:tag={}"
 

@@ -9,6 +9,7 @@
 #include "core/base/alloc.h"
 #include "core/base/entries.h"
 #include "core/base/text.h"
+#include "core/encoding/address.h"
 #include "core/value/member.h"
 #include "tools/common/options.h"
 
@@ -49,10 +50,67 @@ static bool has_hash_key(const struct cli_servers *servers, const char *hash_key
     return false;
 }
 
+/* Ends `text` before a final ":NUMBER", and returns that number. Returns -1 if there is none. */
+static long cut_number(char *text)
+{
+    const char *colon = strrchr(text, ':');
+    if (colon == NULL || colon[1] == '\0' || colon[1 + strspn(colon + 1, "0123456789")] != '\0') {
+        return -1;
+    }
+    return strtol(cut_last(text, ':'), NULL, 10);
+}
+
+/*
+ * Whether `entry` begins like a server of twemproxy, as HOST:PORT:WEIGHT or PATH:WEIGHT. Names that
+ * look similar are a hash key that ends in 11211, libmemcached's PATH:0, and HAProxy's IPv6:PORT.
+ */
+static bool has_weight_after_colon(enum rf_placement placement, const char *entry)
+{
+    char host[RF_NAME_SIZE_MAX + 1];
+    (void)snprintf(host, sizeof(host), "%.*s", (int)strcspn(entry, " =@"), entry);
+    const long weight = cut_number(host);
+    if (weight < 0 || weight == 11211) {
+        return false;
+    }
+    if (host[0] == '/') {
+        return placement == RF_PLACEMENT_KETAMA && weight > 0;
+    }
+    const long port = cut_number(host);
+    if (host[0] != '[' && strchr(host, ':') != NULL) {
+        return placement == RF_PLACEMENT_KETAMA && rf_host_is_ip(host) && port >= IPPORT_RESERVED &&
+               weight < IPPORT_RESERVED;
+    }
+    return port >= 0;
+}
+
+/* Refuses text from a proxy's configuration, which would become a name and give other owners. */
+static int check_entry(enum rf_placement placement, const char *entry, struct rf_error *err)
+{
+    static const char *const separators[] = {" ", "\t", "\n", ";", "\"", "\u00a0", "\uff0c"};
+    if (has_weight_after_colon(placement, entry)) {
+        return rf_error_set(err, -EINVAL,
+                            "server %s has its weight after a colon; write twemproxy's "
+                            "HOST:PORT:WEIGHT NAME as HOST:PORT=WEIGHT@NAME",
+                            RF_QUOTED(entry));
+    }
+    for (size_t i = 0; i < sizeof(separators) / sizeof(separators[0]); i++) {
+        if (strstr(entry, separators[i]) != NULL) {
+            return rf_error_set(err, -EINVAL,
+                                "server %s contains %s; write each as SERVER[=WEIGHT][@HASH_KEY], "
+                                "with commas between them",
+                                RF_QUOTED(entry), i == 0 ? "a space" : RF_QUOTED(separators[i]));
+        }
+    }
+    return 0;
+}
+
 /* Appends the server `id`, which is still followed by its weight and hash key. */
 static int add_server(struct cli_servers *servers, char *id, struct rf_error *err)
 {
     const enum rf_placement placement = servers->spec.placement;
+    if (check_entry(placement, id, err) < 0) {
+        return -EINVAL;
+    }
     const char *hash_key = cut_last(id, '@');
     const char *weight_text = cut_last(id, '=');
     uint64_t weight = rf_placement_is_by_id(placement) ? RF_REPLICAS_DEFAULT : 1;
@@ -78,7 +136,9 @@ static int add_server(struct cli_servers *servers, char *id, struct rf_error *er
         hash_key = id;
     }
     if (hash_key != NULL && has_hash_key(servers, hash_key)) {
-        return rf_error_set(err, -EINVAL, "server %s: another server has the hash key %s",
+        return rf_error_set(err, -EINVAL,
+                            "server %s: another server has the hash key %s. List a name with "
+                            "several addresses only once",
                             RF_QUOTED(id), RF_QUOTED(hash_key));
     }
     servers->members[servers->count++] =
