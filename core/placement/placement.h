@@ -149,9 +149,12 @@ const char *rf_placement_spec_format(struct rf_placement_spec spec,
 /*
  * Advances *spec to the next placement or key hash function, and returns false after the last one.
  * From {0} it visits all, each default before its variants. Of ketama's other settings, it visits
- * only "ketama:npm", and each function with the usual hash tag, {}.
+ * only "ketama:npm". The result has no hash tag.
  */
 bool rf_placement_spec_next(struct rf_placement_spec *spec);
+
+/* Replaces the hash tag. `tag` is empty, or for ketama it may have two visible characters. */
+struct rf_placement_spec rf_placement_spec_with_tag(struct rf_placement_spec spec, const char *tag);
 
 /* Orders specs by their canonical form, like strcmp. Comparing equal specs is fast. */
 int rf_placement_spec_compare(struct rf_placement_spec a, struct rf_placement_spec b);

@@ -184,11 +184,6 @@ const char *rf_placement_listed_format(struct rf_placement_spec spec, bool has_e
 bool rf_placement_spec_next(struct rf_placement_spec *spec)
 {
     const enum rf_placement placement = spec->placement;
-    if (placement == RF_PLACEMENT_KETAMA && !spec->is_npm && spec->hash_tag[0] == '\0') {
-        spec->hash_tag[0] = '{';
-        spec->hash_tag[1] = '}';
-        return true;
-    }
     for (size_t i = spec->function + 1U;
          !spec->is_npm && i < sizeof(functions) / sizeof(functions[0]); i++) {
         if (has_function(placement, i) && functions[i].hash != NULL) {
@@ -205,6 +200,14 @@ bool rf_placement_spec_next(struct rf_placement_spec *spec)
     }
     *spec = RF_PLACEMENT_SPEC(placement + 1);
     return true;
+}
+
+struct rf_placement_spec rf_placement_spec_with_tag(struct rf_placement_spec spec, const char *tag)
+{
+    RF_ASSERT(tag[0] == '\0' || spec.placement == RF_PLACEMENT_KETAMA);
+    spec.hash_tag[0] = tag[0];
+    spec.hash_tag[1] = tag[tag[0] != '\0'];
+    return spec;
 }
 
 int rf_placement_spec_compare(struct rf_placement_spec a, struct rf_placement_spec b)

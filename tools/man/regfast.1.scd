@@ -146,7 +146,8 @@ In a pipe, lists are tab-separated and have no header.
 	Each line of FILE is KEY<TAB>SERVER, as logged by nginx or HAProxy; see docs/guides/migration.md. The FILE - is standard
 	input. Tries the placements, and prints the best with the number of keys that agree, and then the commands that register
 	the servers. In these, replace GROUP and HOST:PORT if they occur. Nothing is changed. If a key disagrees, or if there
-	are fewer than 50 distinct keys or 5 for each server, it prints likely causes instead and exits with 1.
+	are fewer than 50 distinct keys or 5 for each server, it prints likely causes instead and exits with 1. It also does so
+	if a ketama placement needs -hash-tag.
 
 *info*
 	Prints the registry's version, settings and counters. registry -list-metrics describes the counters. A token needs the
@@ -305,9 +306,9 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Placement for -servers: nginx, ketama, ring\_hash, haproxy, v2 and others; see docs/reference/placements.md.
 
 *-servers* LIST
-	Servers to choose from: SERVER[=WEIGHT][@HASH\_KEY],... Write each SERVER as in the program's file. WEIGHT defaults to 1
-	(1000 for v2 and crc32); 0 means down. HASH\_KEY is the name in twemproxy or the id in HAProxy, where the others are
-	numbered in order.
+	Servers to choose from: SERVER[=WEIGHT][@HASH\_KEY],... SERVER is the address as in the program's file, without a
+	weight. WEIGHT defaults to 1 (1000 for v2 and crc32); 0 means down. HASH\_KEY is the name in twemproxy or the id in
+	HAProxy, where the others are numbered in order.
 
 *-zone* NAME
 	Choose among the members of this zone, or among all if it has none.
@@ -510,12 +511,16 @@ Options take one dash or two, before or after the command. *--* ends the options
 ## Options of import
 
 *-placement* PLACEMENT
-	Try only this placement, such as ketama:fnv1a\_64:tag=::.
+	Try only this placement, such as ketama:fnv1a\_64.
+
+*-hash-tag* XY
+	The two characters of twemproxy's hash\_tag, such as '{}', or none if the program hashes whole keys. The placement
+	ketama needs this option, unless the keys of FILE prove the tag.
 
 *-servers* LIST
 	All servers, in the proxy's order: SERVER[=WEIGHT][@HASH\_KEY],... Write each SERVER as in FILE. WEIGHT is 0 for a
-	backup or a server that is down. HASH\_KEY is the text of nginx's server line, the id in HAProxy, or the name in
-	twemproxy.
+	backup or a server that is down. HASH\_KEY is the address exactly as in nginx's server line, the id in HAProxy, or the
+	name in twemproxy.
 
 *-group* GROUP
 	The group in the printed commands.

@@ -288,7 +288,8 @@ static const struct cli_command commands[] = {
                 "and prints the best with the number of keys that agree, and then the commands\n"
                 "that register the servers. In these, replace GROUP and HOST:PORT if they occur.\n"
                 "Nothing is changed. If a key disagrees, or if there are fewer than 50 distinct\n"
-                "keys or 5 for each server, it prints likely causes instead and exits with 1.",
+                "keys or 5 for each server, it prints likely causes instead and exits with 1.\n"
+                "It also does so if a ketama placement needs -hash-tag.",
         .example = "$ regfast import -group web -servers a:80,b:80=2 keys.log\n"
                    "Lines read: 900. Without a key or a server: 0. Distinct keys: 300.\n"
                    "Best placement: nginx. 300 of 300 keys agree; no others were checked.\n"

@@ -19,6 +19,8 @@ VECTORS = TOP / "tests/vectors/import"
 GUIDE = (TOP / "docs/guides/migration.md").read_text()
 PATHS = [f"/{CHANCE.getrandbits(40):x}/{i}.png" for i in range(300)]
 KEYS = ["".join(CHANCE.choices("abcdefgh0123:/{}é€", k=1 + i % 40)) for i in range(int(os.getenv("RF_KEYS", "200")))]
+FRESH = [f"{CHANCE.getrandbits(40):x}" for _ in range(1000)]
+NO_TAG = "-hash-tag", "none"
 
 
 class Case:
@@ -55,10 +57,13 @@ class Case:
         assert bool(report["commands"]) == (code == 0) == (run.stderr == "")
         return report | {"causes": run.stderr}
 
-    def check_commands(self, servers, path, group="cache"):
-        """Imports a log, runs the printed commands in a shell, and compares the group's owners with the log."""
+    def check_commands(self, servers, path, *options, group="cache", fresh=""):
+        """Imports a log, runs the printed commands in a shell, and compares the group's owners with the log.
+
+        `fresh` has more lines to compare, which import does not see.
+        """
         registry = self.cluster.registry()
-        text = self.cluster.regfast("import", "-group", group, "-servers", servers, path).stdout
+        text = self.cluster.regfast("import", "-group", group, "-servers", servers, *options, path).stdout
         commands = re.findall("(?m)^regfast (register .*)", text.replace("HOST:PORT", "10.9.9.9:1"))
         for command in commands:
             assert " -check tcp " in command
@@ -66,9 +71,8 @@ class Case:
             self.cluster.start("sh", "-c", f"exec {self.cluster.build.regfast} {command} -registries {registry.gossip}")
         for _, _, _, _, name, *_ in map(shlex.split, commands):
             registry.await_state(group, name, "alive")
-        keys, owners = zip(
-            *(line.split("\t") for line in path.read_text().splitlines() if "\t" in line and line[0] != "#")
-        )
+        logged = (path.read_text() + fresh).splitlines()
+        keys, owners = zip(*(line.split("\t")[:2] for line in logged if "\t" in line and line[0] != "#"))
         lines = registry.regfast("match", group, "-", input="\n".join(keys)).stdout.splitlines()
         assert [line.split("\t")[1] for line in lines] == list(owners)
         return registry, re.search(r"Best placement: (\S+)\. ", text)[1]
@@ -119,8 +123,8 @@ class TestLists(Case):
     )
     def test_import_finds_a_ketama_ring_that_hashes_the_default_port(self, listed, hashed):
         log = self.sample("ketama", hashed)
-        assert self.check_commands(listed, self.write("log", log))[1] == "ketama"
-        assert "ketama" not in self.measure(listed, log)["ties"]
+        assert self.check_commands(listed, self.write("log", log), *NO_TAG)[1] == "ketama"
+        assert "ketama" not in self.measure(listed, log, *NO_TAG)["ties"]
 
     def test_json_names_the_rule_and_the_server(self):
         run = self.regfast("match", "-json", "-placement", "ketama:md5", "-servers", "a=0, b,", "key")
@@ -170,6 +174,74 @@ class TestLists(Case):
         ]:
             for server in servers.split():
                 assert self.sample(placement, server, ["key"]) == f"key\t{server.split('@')[0]}\n"
+        servers = "::1:80,2001:db8::1:1234:80"
+        assert self.measure(servers, self.sample("haproxy", servers))["placement"] == "haproxy"
+
+
+class TestHashTags(Case):
+    SERVERS = "a:1,b:1=2,c:1"
+
+    def log(self, tag, pattern, count=300, placement="ketama:fnv1a_64"):
+        keys = [pattern.replace("N", str(number * 7919)) for number in range(count)]
+        return self.sample(placement + (tag and f":tag={tag}"), self.SERVERS, keys)
+
+    @pytest.mark.parametrize("options", [(), ("-placement", "ketama:fnv1a_64")], ids=["search", "placement"])
+    @pytest.mark.parametrize("tag, pattern", [("", "N"), ("{}", "N"), ("::", "a:{N}"), ("[]", "a:${N}$:b")])
+    def test_a_sample_that_cannot_show_the_tag_is_not_approved(self, tag, pattern, options):
+        report = self.measure(self.SERVERS, self.log(tag, pattern), *options, code=1)
+        assert report["agree"] == 300 and "-hash-tag none" in report["causes"]
+
+    @pytest.mark.parametrize("placement", ["ketama:fnv1a_64", "ketama:npm"])
+    @pytest.mark.parametrize("tag", ["{}", "::", "$$"])
+    def test_a_sample_proves_a_usual_tag(self, tag, placement):
+        log = self.log(tag, "a:${N}$:b", placement=placement)
+        for options in (), ("-placement", placement):
+            report = self.measure(self.SERVERS, log, *options)
+            assert f"{placement}:tag={tag}" in (report["placement"], *report["ties"])
+
+    def test_a_few_keys_prove_no_tag(self):
+        log = self.log("{}", "N") + self.log("{}", "a{N}", 49)
+        assert "-hash-tag none" in self.measure(self.SERVERS, log, code=1)["causes"]
+
+    def test_two_tags_around_the_same_text_need_a_choice(self):
+        log = self.log("::", "{N}:N:")
+        assert "also agrees with ketama:fnv1a_64:tag=::" in self.measure(self.SERVERS, log, code=1)["causes"]
+        assert self.measure(self.SERVERS, log, "-hash-tag", "::")["placement"] == "ketama:fnv1a_64:tag=::"
+
+    @pytest.mark.parametrize("tag", ["::", "$$", "''", '""', "\\`", "--", ",="])
+    def test_a_stated_tag_reaches_the_group_although_the_sample_lacks_it(self, tag):
+        path, fresh = self.write("log", self.log(tag, "N")), self.log(tag, f"a{tag[0]}N{tag[1]}b")
+        assert self.check_commands(self.SERVERS, path, "-hash-tag", tag, fresh=fresh)[1] == f"ketama:fnv1a_64:tag={tag}"
+        printed = self.regfast("import", "-servers", self.SERVERS, "-placement", f"ketama:fnv1a_64:tag={tag}", path)
+        assert printed.returncode == 0 and f"Too few keys have the hash tag {tag} to confirm it" in printed.stdout
+
+    @pytest.mark.parametrize(
+        "tag, stated, remedy", [("::", "none", "::"), ("$$", "{}", "'$$'"), ("", "::", "none"), ("{}", "[]", "'{}'")]
+    )
+    def test_a_stated_tag_that_the_sample_contradicts_is_refused(self, tag, stated, remedy):
+        causes = self.measure(self.SERVERS, self.log(tag, "a:${N}$:b"), "-hash-tag", stated, code=1)["causes"]
+        assert "contradicts" in causes and causes.endswith(f"write -hash-tag {remedy}\n")
+
+    def test_another_tag_is_asked_for(self):
+        log = self.log("[]", "a[N]")
+        assert "-hash-tag" in self.measure(self.SERVERS, log, code=1)["causes"]
+        assert self.measure(self.SERVERS, log, "-hash-tag", "[]")["ties"] == []
+
+    def test_keys_that_share_the_text_of_their_tag_count_once(self):
+        log = "".join(self.log("::", f"a:N:{suffix}", 20) for suffix in range(50))
+        assert "only 20 distinct texts" in self.measure(self.SERVERS, log, "-hash-tag", "::", code=1)["causes"]
+
+    def test_mistakes_are_named(self):
+        for options, text in [
+            ("-hash-tag :", "two visible ASCII characters"),
+            ("-hash-tag 12345", "single quotes"),
+            ("-hash-tag §", "two visible ASCII characters"),
+            ("-hash-tag :: -placement nginx", "contradicts"),
+            ("-hash-tag :: -placement ketama:tag={}", "contradicts"),
+            ("-hash-tag none -placement ketama:tag={}", "contradicts"),
+        ]:
+            run = self.regfast("import", "-servers", self.SERVERS, *options.split(), "-")
+            assert (run.returncode, run.stdout) == (2, "") and text in run.stderr, options
 
 
 class TestSamples(Case):
@@ -205,14 +277,68 @@ class TestSamples(Case):
     def test_each_placement_is_found(self, placement):
         servers = ",".join(f"10.0.0.{i}:80" for i in range(1, 8))  # npm rounds differently for seven
         keys = [f"{path}{{{i * 7919}}}{path}" for i, path in enumerate(PATHS * 8)]
-        report = self.measure(servers, self.sample(placement, servers, keys))
+        report = self.measure(servers, self.sample(placement, servers, keys), *() if "tag=" in placement else NO_TAG)
         assert (report["placement"], report["keys"], report["agree"]) == (placement, 2400, 2400)
 
     def test_placements_that_the_sample_cannot_tell_apart_are_named(self):
         text = self.sample("ketama", self.THREE)
-        assert self.measure(self.THREE, text)["ties"] == ["ketama:tag={}", "ketama:npm"]
-        report = self.measure(self.THREE, text, "-placement", "ketama:npm")
+        assert self.measure(self.THREE, text, *NO_TAG)["ties"] == ["ketama:npm"]
+        report = self.measure(self.THREE, text, "-placement", "ketama:npm", *NO_TAG)
         assert report["ties"] == [] and "-placement ketama:npm " in report["commands"][0]
+
+    def test_a_tie_between_different_rings_needs_a_choice(self):
+        servers = ",".join(f"10.0.0.{i}:80" for i in range(1, 8))  # npm rounds differently for seven
+        other = set(self.sample("ketama", servers).splitlines())
+        log = "\n".join(line for line in self.sample("ketama:npm", servers).splitlines() if line in other)
+        assert "also agrees with ketama:npm" in self.measure(servers, log, *NO_TAG, code=1)["causes"]
+        self.measure(servers, log, "-placement", "ketama:npm", *NO_TAG)
+
+    def test_the_ports_of_the_server_lines_of_nginx_are_found(self):
+        actual = "a:80@a,b:80@app2:80,c:3000@app3:3000,d:3000,e:80=0"
+        log = self.write("log", self.sample("nginx", actual))
+        listed = "a:80,b:80@app2,c:3000@app3,d:3000,e:80=0"
+        self.check_commands(listed, log, fresh=self.sample("nginx", actual, FRESH))
+        assert "of c:3000 has the address app3:3000," in self.regfast("import", "-servers", listed, log).stdout
+        log = self.sample("nginx", "a:80@a,b:80")
+        assert "exactly as in its server line" in self.measure("a:80,b:80", log, code=1)["causes"]
+
+    def test_a_second_address_is_told_from_another_upstream(self):
+        log = self.sample("nginx", self.THREE)
+        causes = self.measure(self.THREE, log.replace("\tb:80", "\tx:80", 60), code=1)["causes"]
+        assert "'x:80' of line" in causes and "Replace it with 'b:80' in the log" in causes and "weight" not in causes
+        causes = self.measure(self.THREE, log + self.sample("nginx", "x:80,y:80", FRESH), code=1)["causes"]
+        assert "another upstream or backend, log only" in causes and "Replace" not in causes
+
+    def test_a_log_of_raw_addresses_is_refused(self):
+        keys = ["\x7f\x01" + chr(32 + number // 20) + chr(32 + number % 20) for number in range(300)]
+        raw = self.sample("nginx", self.THREE, keys).replace("\\x7f\\x01", "\x7f\x01")
+        assert self.measure(self.THREE, raw, code=1)["agree"] == 300
+        for log in raw, raw.replace("\x7f\x01", r"\x7F\x01"), raw.replace("\x01", "\0"), raw.replace("\x01", "\r"):
+            run = self.regfast("import", "-servers", self.THREE, "-", text=log)
+            assert run.returncode == 1 and "log $remote_addr instead" in run.stderr
+
+    def test_a_log_is_read_as_windows_saves_it(self):
+        log, path = self.sample("nginx", self.THREE).replace("\n", "\r\n"), self.directory / "log"
+        assert self.measure(self.THREE, "\ufeff" + log)["agree"] == 300
+        path.write_bytes(log.encode("utf-16"))
+        run = self.regfast("import", "-servers", self.THREE, path)
+        assert run.returncode == 1 and f"{path}:1: not UTF-8 text" in run.stderr
+
+    def test_a_log_in_another_layout_is_refused_with_the_cause(self):
+        log = self.sample("nginx", self.THREE)
+        for layout, cause in [
+            (r"\2\t\1", "the server in its first column"),
+            (r'"\1"\t"\2"', "without quotes"),
+            (r'"\1"\t\2', "quotes and spaces count"),
+            (r"\1,\2", "a KEY, a tab and a SERVER"),
+        ]:
+            assert cause in self.measure(self.THREE, re.sub("(.*)\t(.*)", layout, log), code=1)["causes"]
+        assert self.measure(self.THREE, re.sub("(.*)\t(.*)", r"\1\t \2 ", log))["agree"] == 300
+
+    def test_the_first_key_that_disagrees_is_named(self):
+        lines = self.sample("nginx", self.THREE).splitlines()
+        lines[6] = f"{PATHS[6]}\t{'b:80' if lines[6].endswith('a:80') else 'a:80'}"
+        assert f"is '{PATHS[6]}' in line 7." in self.measure(self.THREE, "\n".join(lines), code=1)["causes"]
 
     def test_a_wrong_list_does_not_agree(self):
         text = self.sample("haproxy", self.THREE)
@@ -251,22 +377,22 @@ class TestSamples(Case):
         assert "a tab" in report["causes"] and (report["placement"], report["ties"]) == (None, [])
 
     def test_retries_count_for_the_first_server_and_lines_without_one_are_skipped(self):
-        text = self.sample("nginx", self.THREE).replace("a:80\n", "a:80, c:80\n").replace("b:80\n", "b:80\r\n")
+        text = self.sample("nginx", self.THREE).replace("a:80\n", "a:80, c:80\n").replace("b:80\n", "b:80 : x:80\n")
         report = self.measure(
             self.THREE, "# key\tserver\n/a\t-\n/b\t\n/c\t-:-\n/d\t<NOSRV>\n-\ta:80\n\ta:80\nStarted.\n" + text.strip()
         )
         assert (report["lines"], report["skipped"], report["agree"]) == (308, 8, 300)
 
-    def test_only_the_beginning_of_a_huge_file_is_read_and_claimed(self):
-        path = self.write("log", self.sample("nginx", self.THREE, map(str, range(100_000))) + "/x\td:80\n")
-        printed = self.cluster.regfast("import", "-placement", "nginx", "-servers", self.THREE, path).stdout
-        assert "Lines read: 100000, the beginning of the file." in printed and "100000 of 100000 keys" in printed
+    def test_a_long_log_is_checked_to_its_end(self):
+        log = self.sample("nginx", self.THREE, map(str, range(150_000)))
+        assert self.measure(self.THREE, log)["agree"] == 150_000
+        assert "'d:80' of line 150001" in self.measure(self.THREE, log + "/x\td:80\n", code=1)["causes"]
 
     def test_mistakes_are_named(self):
         for arguments, code, text in [
             ("-servers a /gone", 1, "No such file"),
             ("-servers a /", 1, "Is a directory"),
-            ("-servers a /dev/zero", 1, "KEY<TAB>SERVER"),
+            ("-servers a /dev/zero", 1, "NUL byte"),
             ("/dev/null", 2, "-servers is missing"),
             ("-servers a,a /dev/null", 2, "twice"),
             ("-servers a -placement x -", 2, "nginx"),
@@ -326,7 +452,7 @@ class TestCommands(Case):
         servers = "10.0.0.1:1=2@it's&*,[::1]:2,$(x)`y`,down:1=0"
         keys = [f"{path}{{{i * 7919}}}" for i, path in enumerate(PATHS)]
         registry, placement = self.check_commands(
-            servers, self.write("log", self.sample("ketama:murmur:tag={}", servers, keys)), "a;b"
+            servers, self.write("log", self.sample("ketama:murmur:tag={}", servers, keys)), group="a;b"
         )
         assert {(name, m["addr"], m["hash_key"], m["weight"]) for name, m in registry.members("a;b").items()} == {
             ("10.0.0.1:1", "10.0.0.1:1", "it's&*", 2),
@@ -350,9 +476,9 @@ class Cache(socketserver.StreamRequestHandler):
 class TestPrograms(Case):
     """Each program runs, and import must find a placement that gives its owners."""
 
-    def start(self, program, *arguments):
+    def start(self, program, *arguments, host=None):
         need(program)
-        self.program = self.cluster.start(program, *arguments)
+        self.program = self.cluster.start(program, *arguments, host=host)
 
     def ask(self, pool, request, end, pattern, keys=KEYS):
         """Sends a request for each key to the pool's socket, and returns what `pattern` finds in the replies."""
@@ -376,9 +502,11 @@ class TestPrograms(Case):
     def check(self, placement, servers, owners):
         assert self.differences(placement, servers.split(","), KEYS, owners) == 0, placement
         text = "".join(f"{key}\t{owner}\n" for key, owner in zip(KEYS, owners))
-        if "tag=::" not in placement:
-            report = json.loads(self.regfast("import", "-json", "-servers", servers, "-", text=text).stdout)
-            assert placement in (report["placement"], *report["ties"]) and report["agree"] == len(set(KEYS))
+        tag = placement.partition("tag=")[2] or "none"
+        report = json.loads(
+            self.regfast("import", "-json", "-hash-tag", tag, "-servers", servers, "-", text=text).stdout
+        )
+        assert placement in (report["placement"], *report["ties"]) and report["agree"] == len(set(KEYS))
 
     def request_paths(self, pool, query=""):
         self.ask(pool, f"HEAD %s{query} HTTP/1.1\r\nHost: a\r\n\r\n", b"\r\n", "", PATHS)
@@ -387,7 +515,8 @@ class TestPrograms(Case):
     def recipe(language):
         return re.findall(rf"(?s)```{language}\n(.*?)```", GUIDE)
 
-    def nginx(self, http):
+    def nginx(self, http, hosts=None):
+        """With `hosts`, nginx has a network of its own, and this text as /etc/hosts."""
         paths = " ".join(
             f"{kind}_temp_path {self.directory};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
         )
@@ -399,7 +528,93 @@ class TestPrograms(Case):
                 keepalive_requests 1000000; {paths} {http}
             }}""",
         )
-        self.start("nginx", "-e", "stderr", "-g", "error_log stderr emerg;", "-c", path)
+        if hosts is None:
+            self.start("nginx", "-e", "stderr", "-g", "error_log stderr emerg;", "-c", path)
+        else:
+            need("nginx")
+            script = f"mount --bind {self.write('hosts', hosts)} /etc/hosts && exec nginx -e stderr -c {path} -g "
+            script += "'error_log stderr emerg; user root;'"
+            self.start("unshare", "--mount", "sh", "-c", script, host=self.cluster.host())
+
+    def collect(self, log, request, keys):
+        """Sends a request for each key, and returns the lines that the proxy adds to its log."""
+        start = log.stat().st_size if log.exists() else 0
+        for key in keys:  # no server answers, so the proxy may close each connection
+            self.ask("pool", f"HEAD {request}\r\n\r\n", b"\r\n", "", [key])
+        until(lambda: log.read_bytes()[start:].count(b"\t") >= len(keys), "all requests are logged")
+        return log.read_bytes()[start:].decode("latin-1")
+
+    def nginx_pool(self, lines, key="$request_uri", logged="$request_uri"):
+        """Starts nginx with the guide's log format and two upstreams. Returns the path of the log."""
+        log = self.directory / "keys.log"
+        recipe = self.recipe("nginx")[0].replace("/var/log/nginx/keys.log", str(log)).replace("$request_uri", logged)
+        log_format, access_log = recipe.splitlines()
+        self.nginx(
+            f"""{log_format} access_log {self.directory}/all.log keys;
+            upstream pool {{ hash {key} consistent; {"".join(f"server {line} max_fails=0;" for line in lines)} }}
+            upstream other {{ server 127.0.0.8:1 max_fails=0; }}
+            server {{
+                listen unix:{self.directory}/pool;
+                set_real_ip_from unix:; real_ip_header Client; proxy_next_upstream off;
+                location / {{ proxy_pass http://pool; access_log {self.directory}/all.log keys; {access_log} }}
+                location /other {{ proxy_pass http://other; }}
+            }}""",
+            hosts="127.0.0.11 app1\n127.0.0.12 app2\n127.0.0.1 localhost\n::1 localhost\n",
+        )
+        return log
+
+    def nginx_keys(self, log, keys):
+        return self.collect(log, "/%s HTTP/1.1\r\nHost: a", keys)
+
+    @pytest.mark.parametrize("line", ["10.0.0.11:3000 weight=2", "app1:3000 weight=2", "app1", "10.0.0.11"])
+    def test_nginx_with_the_server_lines_of_the_guide(self, line):
+        entry = re.search(rf"\| `server {line};` \| `(.*)` \|", GUIDE)[1]
+        lines, entries = (
+            [text, text.replace("app1", "app2").replace(".11", ".12")]
+            for text in (line.replace("10.", "127."), entry.replace("10.", "127."))
+        )
+        log = self.nginx_pool(lines)
+        sample = self.write("sample", self.nginx_keys(log, range(300)))
+        self.check_commands(",".join(entries), sample, fresh=self.nginx_keys(log, FRESH))
+        # Without the port of a name, or with only the address of the log, import finds the same hash keys.
+        careless = re.sub(r"(@app.):3000|@127[\d.]+", r"\1", ",".join(entries))
+        expected = self.measure(",".join(entries), sample.read_text())["commands"]
+        assert self.measure(careless, sample.read_text())["commands"] == expected
+
+    def test_nginx_with_a_name_that_has_two_addresses(self):
+        servers = "127.0.0.1:8082@localhost:8082,127.0.0.1:8083@localhost:8083"
+        log = self.nginx_pool(["localhost:8082", "localhost:8083"])
+        sample, fresh = self.nginx_keys(log, range(300)), self.nginx_keys(log, FRESH)
+        causes = self.measure(servers, sample, code=1)["causes"]
+        assert re.search(r"'\[::1\]:(808.)' of line .* second address .* Replace it with '127.0.0.1:\1'", causes)
+        path = self.write("sample", sample)
+        run("sh", "-c", re.search("(?m)^sed .*", GUIDE)[0].replace("keys.log", str(path)))
+        self.check_commands(servers, path, fresh=fresh.replace("[::1]", "127.0.0.1"))
+
+    def test_nginx_with_two_upstreams(self):
+        servers = "127.0.0.11:1,127.0.0.12:1"
+        log = self.nginx_pool(servers.split(","))
+        both = self.nginx_keys(self.directory / "all.log", [*(f"other/{n}" for n in range(300)), *range(300)])
+        assert "another upstream or backend, log only" in self.measure(servers, both, code=1)["causes"]
+        until(lambda: log.read_text().count("\n") == 300, "all requests are logged")
+        self.check_commands(servers, self.write("sample", log.read_text()), fresh=self.nginx_keys(log, FRESH))
+
+    @pytest.mark.parametrize(
+        "logged, byte_min", [("$remote_addr", 0), ("$binary_remote_addr", 0), ("$binary_remote_addr", 14)]
+    )
+    def test_nginx_with_binary_addresses(self, logged, byte_min):
+        """Bytes from 14 on include no NUL, tab or line end, so the log is well-formed."""
+        servers, chance = "127.0.0.11:1,127.0.0.12:1", random.Random(1)
+        log = self.nginx_pool(servers.split(","), "$binary_remote_addr", logged)
+        clients = [".".join(str(chance.randrange(byte_min, 224)) for _ in range(4)) for _ in range(1300)]
+        request = "/ HTTP/1.1\r\nHost: a\r\nClient: %s"
+        sample = self.collect(log, request, clients[:300])
+        if logged == "$remote_addr":
+            fresh = self.collect(log, request, clients[300:])
+            assert self.check_commands(servers, self.write("sample", sample), fresh=fresh)[1] == "nginx:binary_addr"
+        else:
+            refusal = self.cluster.regfast("import", "-servers", servers, log, code=1)
+            assert "log $remote_addr instead" in refusal.stderr and "regfast register" not in refusal.stdout
 
     def test_nginx(self):
         self.nginx(f"""
@@ -441,35 +656,71 @@ class TestPrograms(Case):
         )
         assert self.check_commands(servers, self.write("first", re.sub(", .*", "", log.read_text())))[1] == "nginx"
 
-    @pytest.mark.parametrize("balance, key", [("uri", "%HP"), ("uri whole", "%HU"), ("hdr(Key)", "%[var(txn.key)]")])
-    def test_haproxy_with_the_log_format_of_the_guide(self, balance, key):
-        assert key in GUIDE
-        log = self.directory / "keys.log"
+    def haproxy_pool(self, balance, key, fetch="path", columns=""):
+        """Starts HAProxy with the guide's log format and two backends. Returns the log's path, and -servers."""
+        log = self.write("keys.log", "")
         path = self.write(
             "file",
             f"""
             global
                 maxconn 100
-            listen pool
+            defaults
                 mode http
-                bind {self.directory}/pool
                 retries 0
+            frontend front
+                bind {self.directory}/pool
+                http-request set-src req.hdr_ip(Client)
+                http-request set-var(txn.key) {fetch}
+                {self.recipe("haproxy")[0].replace("%HP", key).replace("%sp", "%sp" + columns)}
+                use_backend other if {{ path_beg /other }}
+                default_backend pool
+            backend other
+                server x 127.0.0.8:1
+            backend pool
                 balance {balance}
                 hash-type consistent
-                http-request set-var(txn.key) req.hdr(Key,1)
-                {self.recipe("haproxy")[0].replace("%HP", key)}
                 server a 127.0.0.1:1
                 server b 127.0.0.2:1 backup
                 server c 127.0.0.3:1 weight 2 id 7
                 server d 127.0.0.4:1 disabled
-                server e 127.0.0.5:1\n""",
+                server e [::1]:80\n""",
         )
         need("haproxy")
-        self.start("sh", "-c", f"exec haproxy -db -f {path} > {log}")
-        for name in PATHS:  # no server answers, so HAProxy closes each connection
-            self.ask("pool", f"HEAD %s?q=1 HTTP/1.1\r\nHost: a\r\nKey: {name}, b\r\n\r\n", b"\r\n", "", [name])
-        until(lambda: log.read_text().count("\t") == len(PATHS), "all requests are logged")
-        self.check_commands("127.0.0.1:1,127.0.0.2:1=0,127.0.0.3:1=2@7,127.0.0.4:1=0,127.0.0.5:1", log)
+        self.start("sh", "-c", f"exec haproxy -db -f {path} > {log}", host=self.cluster.host())
+        return log, "127.0.0.1:1,127.0.0.2:1=0,127.0.0.3:1=2@7,127.0.0.4:1=0,::1:80"
+
+    def haproxy_keys(self, log, names):
+        request = "/%s/b/%s?NAME=%s HTTP/1.1\r\nHost: a\r\nNAME: %s, b\r\nClient: %s"
+        keys = [(name, name * 2, name, name, socket.inet_ntoa(CHANCE.randbytes(4))) for name in names]
+        return self.collect(log, request, keys)
+
+    @pytest.mark.parametrize(
+        "balance, key, fetch",
+        [
+            ("uri", "%HP", "path"),
+            ("uri whole", "%HU", "path"),
+            ("uri path-only", "%HPO", "path"),
+            ("source", "%ci", "path"),
+            ("hdr(NAME)", "%[var(txn.key)]", "req.hdr(NAME,1)"),
+            ("url_param NAME", "%[var(txn.key)]", "urlp(NAME)"),
+            ("uri len 20", "%[var(txn.key)]", "url,field(1,?),bytes(0,20)"),
+            ("uri path-only depth 2", "%[var(txn.key)]", "path,field(1,/,3)"),
+        ],
+    )
+    def test_haproxy_with_the_log_format_of_the_guide(self, balance, key, fetch):
+        assert all(f"{text}`" in GUIDE for text in (balance, key, fetch) if text != "path")
+        log, servers = self.haproxy_pool(balance, key, fetch)
+        sample = self.write("sample", self.haproxy_keys(log, [f"{n * 7919:x}" for n in range(300)]))
+        self.check_commands(servers, sample, fresh=self.haproxy_keys(log, FRESH))
+
+    def test_haproxy_with_two_backends(self):
+        assert r"`\t%b`" in GUIDE
+        log, servers = self.haproxy_pool("uri", "%HP", columns=r"\t%b")
+        self.haproxy_keys(log, [*(f"other{n}" for n in range(300)), *(str(n) for n in range(300)), *FRESH])
+        until(lambda: log.read_text().count("\n") == 1600, "all requests are logged")
+        assert "another upstream or backend, log only" in self.measure(servers, log.read_text(), code=1)["causes"]
+        lines = re.findall(".*\tpool\n", log.read_text())
+        self.check_commands(servers, self.write("sample", "".join(lines[:300])), fresh="".join(lines[300:]))
 
     def test_haproxy_with_each_hash(self):
         hashes = ["", *(name + more for name in ("sdbm", "djb2", "wt6", "crc32") for more in ("", " avalanche"))]
@@ -546,7 +797,7 @@ class TestPrograms(Case):
                 self.ask(f"pool{i}", "get %s\r\n", b"END\r\n", "^VALUE .*\n(.*)"),
             )
 
-    @pytest.mark.parametrize("tag", ["", "{}"], ids=["plain", "hash_tag"])
+    @pytest.mark.parametrize("tag", ["", "{}", "::", "$$", "[]"])
     @pytest.mark.parametrize("program", ["memcached", "redis-server"])
     def test_twemproxy_with_the_key_lists_of_the_guide(self, program, tag):
         """The pool has grown, so its first server has old copies. The second one's name ends in the default port."""
@@ -574,5 +825,26 @@ class TestPrograms(Case):
         log = self.directory / "keys.log"
         host.run("sh", "-ec", f"cd {self.directory}\n" + self.recipe("sh")[is_redis])
         assert log.read_text().count("\n") == 2000
-        placement = self.check_commands(f"{first},{second}=2@cache1:11211", log)[1]
+        servers = f"{first}=1,{second}=2@cache1:11211"
+        unstated = self.measure(servers, log.read_text(), code=1 if tag in ("", "[]") else 0)
+        assert "-hash-tag none" in unstated["causes"] or unstated["placement"].endswith(f":tag={tag}")
+        for mistake, cause in (f"{first}:1,{second}:2", "HOST:PORT=WEIGHT"), (f"{first} {second}=2", "with commas"):
+            for command in ["import"], ["match", "-placement", "ketama:fnv1a_64"]:
+                assert cause in self.cluster.regfast(*command, "-servers", mistake, log, code=2).stderr
+
+        forms = "user:N:cart", "user{N}", "user$N$", "user[N]", "a::N{}$$[]"
+        keys = [forms[number % 5].replace("N", name) for number, name in enumerate(FRESH)]
+        sets = "".join(
+            f"*3\r\n$3\r\nset\r\n${len(key)}\r\n{key}\r\n$1\r\n1\r\n" if is_redis else f"set {key} 0 0 1\r\n1\r\n"
+            for key in keys
+        )
+        host.run("nc", "-N", "127.0.0.1", 22121, input=sets)
+        gets = "keys *\r\n" if is_redis else "".join(f"get {key}\r\n" for key in keys)
+        held = {
+            server: set(host.run("nc", "-N", *server.split(":"), input=gets).stdout.split())
+            for server in (first, second)
+        }
+        fresh = "".join(f"{key}\t{server}\n" for key in keys for server in held if key in held[server])
+        assert fresh.count("\n") == 1000
+        placement = self.check_commands(servers, log, "-hash-tag", tag or "none", fresh=fresh)[1]
         assert placement == "ketama:fnv1a_64" + (tag and f":tag={tag}")

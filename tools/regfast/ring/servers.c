@@ -188,24 +188,54 @@ int rf_cli_servers_init(struct cli_servers *servers, struct rf_placement_spec sp
                : code;
 }
 
-int rf_cli_servers_keep_port(struct cli_servers *servers, unsigned kinds, struct rf_error *err)
+/* Writes another hash key that the proxy may have for `member`. Returns its kind, or 0 if none. */
+static unsigned vary_port(enum rf_placement placement, const struct rf_weighted_member *member,
+                          char ret_key[CLI_PORT_KEY_SIZE])
 {
-    static const char port[] = ":11211";
-    servers->port_keys = rf_alloc(servers->count * sizeof(*servers->port_keys));
-    unsigned found_kinds = 0;
-    for (size_t i = 0; i < servers->count; i++) {
-        struct rf_weighted_member *member = &servers->members[i];
-        const char *name = member->hash_key;
-        const unsigned kind = name == member->id ? CLI_UNNAMED_SERVERS : CLI_NAMED_SERVERS;
-        if ((kinds & kind) != 0 && rf_text_is_equal(strrchr(name, ':'), port) &&
-            strlen(name) + strlen(port) <= RF_NAME_SIZE_MAX) {
-            (void)stpcpy(stpcpy(servers->port_keys[i], name), port);
-            member->hash_key = servers->port_keys[i];
-            found_kinds |= kind;
-        }
+    const char *name = member->hash_key;
+    char *end = stpcpy(ret_key, name);
+    const long port = cut_number(ret_key);
+    if ((placement == RF_PLACEMENT_KETAMA || placement == RF_PLACEMENT_KETAMA_PLAIN) &&
+        port == 11211) {
+        (void)stpcpy(stpcpy(ret_key, name), ":11211");
+        return name == member->id ? 1 : 2;
     }
-    if (found_kinds != kinds) {
-        return RF_ENOTFOUND;
+    if (placement != RF_PLACEMENT_NGINX || port >= 0) {
+        return placement == RF_PLACEMENT_NGINX && port == 80 ? 1 : 0;
+    }
+    char id[RF_NAME_SIZE_MAX + 1];
+    const long id_port = cut_number(strcpy(id, member->id));
+    if (id_port < 0 || id_port > UINT16_MAX) {
+        return 0;
+    }
+    (void)snprintf(end, sizeof(":65535"), ":%u", (uint16_t)id_port);
+    return id_port == 80 ? 2 : 4;
+}
+
+/* As vary_port, for the servers whose hash key matters and stays valid. */
+static unsigned port_kind(const struct cli_servers *servers, size_t index,
+                          char ret_key[CLI_PORT_KEY_SIZE])
+{
+    const unsigned kind = vary_port(servers->spec.placement, &servers->members[index], ret_key);
+    return servers->members[index].weight > 0 && is_name(ret_key) ? kind : 0;
+}
+
+unsigned rf_cli_servers_port_kinds(const struct cli_servers *servers)
+{
+    unsigned kinds = 0;
+    for (size_t i = 0; i < servers->count; i++) {
+        kinds |= port_kind(servers, i, (char[CLI_PORT_KEY_SIZE]){""});
+    }
+    return kinds;
+}
+
+int rf_cli_servers_vary_ports(struct cli_servers *servers, unsigned kinds, struct rf_error *err)
+{
+    servers->port_keys = rf_alloc(servers->count * sizeof(*servers->port_keys));
+    for (size_t i = 0; i < servers->count; i++) {
+        if ((kinds & port_kind(servers, i, servers->port_keys[i])) != 0) {
+            servers->members[i].hash_key = servers->port_keys[i];
+        }
     }
     rf_weighted_ring_fini(&servers->placed);
     return rf_weighted_ring_init(servers->spec, servers->members, servers->count, &servers->placed,

@@ -8,6 +8,8 @@
 #include "core/catalog/weighted.h"
 #include "core/value/member.h"
 
+enum { CLI_PORT_KEY_SIZE = RF_NAME_SIZE_MAX + sizeof(":65535") };
+
 struct cli_servers {
     struct rf_placement_spec spec;
     struct rf_weighted_member *members; /* in the order of the list; each has a hash key */
@@ -15,7 +17,7 @@ struct cli_servers {
     struct rf_weighted_ring placed;
     char *text;          /* private: a copy of the list, into which `members` point */
     char (*numbers)[24]; /* private: the hash keys of servers that HAProxy would number */
-    char (*port_keys)[RF_NAME_SIZE_MAX + 1]; /* private: those of rf_cli_servers_keep_port */
+    char (*port_keys)[CLI_PORT_KEY_SIZE]; /* private: those of rf_cli_servers_vary_ports */
 };
 
 /*
@@ -28,17 +30,23 @@ RF_NODISCARD int rf_cli_servers_init(struct cli_servers *servers, struct rf_plac
                                      const char *list, struct rf_error *err);
 void rf_cli_servers_fini(struct cli_servers *servers);
 
-/* A server is named if its entry in the list has a hash key. */
-enum cli_server_kind { CLI_UNNAMED_SERVERS = 1, CLI_NAMED_SERVERS = 2 };
-
 /*
- * The ketama placements drop one ":11211" from a hash key. Some libraries hash that port, and
- * twemproxy hashes it in the name of a named server. This doubles the port for the servers of
- * `kinds`, a set of enum cli_server_kind, and builds the ring again. Call it once.
- * Errors: RF_ENOTFOUND one of the kinds has no server with that port; those of rf_ring_build.
+ * A log does not show whether the proxy hashes a server's port. This changes the hash keys of the
+ * servers of `kinds`, and builds the ring again. Call it once. The bits of `kinds` are:
+ *
+ *   ketama  1: doubles the :11211 of servers without a hash key, as some libraries hash that port.
+ *           2: does so for servers with a hash key, as twemproxy hashes a whole name.
+ *   nginx   1: removes :80, as for "server 192.0.2.1;".
+ *           2: adds the server's port 80 to a hash key without one, as for "server app1:80;".
+ *           4: adds any other port of the server, as for "server app1:3000;".
+ *
+ * Errors: those of rf_ring_build.
  */
-RF_NODISCARD int rf_cli_servers_keep_port(struct cli_servers *servers, unsigned kinds,
-                                          struct rf_error *err);
+RF_NODISCARD int rf_cli_servers_vary_ports(struct cli_servers *servers, unsigned kinds,
+                                           struct rf_error *err);
+
+/* The kinds of rf_cli_servers_vary_ports that the list has. */
+unsigned rf_cli_servers_port_kinds(const struct cli_servers *servers);
 
 /* The index of the server `id` in `members`, or `count` if there is none. */
 size_t rf_cli_servers_find(const struct cli_servers *servers, const char *id);
