@@ -35,7 +35,7 @@ int main(int argc, char **argv)
     char key[1024];
     int reported = 0;
     while (fgets(key, sizeof(key), stdin) != NULL) {
-        const int code = regfast_served(registration, key, strcspn(key, "\n"), 1);
+        const int code = regfast_served(registration, key, strcspn(key, "\r\n"), 1);
         if (code < 0 && code != reported) {
             warnx("the load is not reported: %s", regfast_strerror(code));
         }

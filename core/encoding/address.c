@@ -223,24 +223,29 @@ int rf_host_port_parse(const char *text, uint16_t default_port, struct rf_host_p
     return parse(text, default_port, false, ret, err);
 }
 
+static int parse_resolvable(const char *text, uint16_t default_port, bool is_bind,
+                            struct rf_host_port *ret, struct rf_error *err)
+{
+    const int code = parse(text, default_port, is_bind, ret, err);
+    if (code == 0 && ret->host[0] != '\0' && !rf_host_is_ip(ret->host) &&
+        !rf_host_is_name(ret->host)) {
+        return rf_error_set(err, -EINVAL, "address %s: expected a host name or an IP address%s",
+                            RF_QUOTED(text),
+                            is_bind ? "" : "; separate addresses with commas, without quotes");
+    }
+    return code;
+}
+
 int rf_host_port_parse_bind(const char *text, uint16_t default_port, struct rf_host_port *ret,
                             struct rf_error *err)
 {
-    return parse(text, default_port, true, ret, err);
+    return parse_resolvable(text, default_port, true, ret, err);
 }
 
 int rf_host_port_parse_entry(const char *text, uint16_t default_port, struct rf_host_port *ret,
                              struct rf_error *err)
 {
-    const int code = parse(text, default_port, false, ret, err);
-    if (code == 0 && ret->host[0] != '\0' && !rf_host_is_ip(ret->host) &&
-        !rf_host_is_name(ret->host)) {
-        return rf_error_set(err, -EINVAL,
-                            "address %s: expected a host name or an IP address; separate addresses "
-                            "with commas, without quotes",
-                            RF_QUOTED(text));
-    }
-    return code;
+    return parse_resolvable(text, default_port, false, ret, err);
 }
 
 const char *rf_host_port_format(const struct rf_host_port *host_port,

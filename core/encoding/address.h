@@ -66,13 +66,13 @@ struct rf_host_port {
 RF_NODISCARD int rf_host_port_parse(const char *text, uint16_t default_port,
                                     struct rf_host_port *ret, struct rf_error *err);
 
-/* The same for a bind address, which may also have port 0 (any free port). It may have an IPv4
- * address in brackets, so that a template such as "[$IP]:PORT" serves both families. */
+/* As rf_host_port_parse_entry, for a bind address. It may also have port 0 (any free port), and an
+ * IPv4 address in brackets, so that a template such as "[$IP]:PORT" serves both families. */
 RF_NODISCARD int rf_host_port_parse_bind(const char *text, uint16_t default_port,
                                          struct rf_host_port *ret, struct rf_error *err);
 
-/* The same for an entry of a list of registries, whose host must be an IP address, a host name, or
- * empty. Otherwise a wrong separator or a quote would become a name that never resolves. */
+/* As rf_host_port_parse, for an address that a user has configured. Its host must be an IP address,
+ * a host name, or empty, or else a wrong separator would become a name that never resolves. */
 RF_NODISCARD int rf_host_port_parse_entry(const char *text, uint16_t default_port,
                                           struct rf_host_port *ret, struct rf_error *err);
 

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "core/base/text.h"
 #include "core/os/text_file.h"
 
 #define PREFIX "REGFAST_"
@@ -30,12 +31,23 @@ static const struct rf_option *find(const struct rf_options *options, const char
     return NULL;
 }
 
-/* No shell reads a line of the file, or of Docker's --env-file, so the quotes would stay. */
-static int check_unquoted(const char *name, const char *value, struct rf_error *err)
+/* No shell reads a line of the file, or of Docker's --env-file, so quotes and spaces would stay. */
+static int check_plain(const struct rf_option *option, const char *name, const char *value,
+                       struct rf_error *err)
 {
-    return value[0] == '"' || value[0] == '\''
-               ? rf_error_set(err, -EINVAL, "%s: write the value without quotes", name)
-               : 0;
+    uint32_t first = 0;
+    (void)rf_text_character(value, &first);
+    if (first == '"' || first == '\'' || (first >= U'‘' && first <= U'„')) {
+        return rf_error_set(err, -EINVAL, "%s: write the value without quotes", name);
+    }
+    /* The entries of a list are trimmed, and other types have stricter checks. */
+    if (option->type == RF_OPTION_TEXT && strchr(option->value_name, ',') == NULL &&
+        rf_text_is_padded(value)) {
+        return rf_error_set(
+            err, -EINVAL, "%s: %s begins or ends with a space or an invisible character; remove it",
+            name, RF_QUOTED(value));
+    }
+    return 0;
 }
 
 /* ---- the file ---- */
@@ -64,7 +76,8 @@ static char *next_line(char *text, int size, void *context)
 {
     struct reader *reader = context;
     struct rf_error *err = &reader->error;
-    if (err->code < 0 || rf_lines_next(&reader->lines, err) <= 0) {
+    const int code = err->code < 0 ? 0 : rf_lines_next(&reader->lines, err);
+    if (code <= 0 && code != RF_ELIMIT) { /* the remedy for a long line is below */
         return NULL;
     }
     const struct rf_slice setting = setting_of(reader->lines.text);
@@ -84,6 +97,11 @@ static char *next_line(char *text, int size, void *context)
 
 static int refuse_name(const struct rf_options *options, const char *name, struct rf_error *err)
 {
+    if (rf_text_is_padded(name)) {
+        return rf_error_set(err, -EINVAL,
+                            "the name is next to a no-break space or another invisible character; "
+                            "type the line again");
+    }
     if (name[0] == '\0' || name[0] == '-' || name[strspn(name, NAME_CHARACTERS)] != '\0') {
         /* The name is not shown: in "encrypt KEY==" it includes a secret. */
         return rf_error_set(
@@ -112,7 +130,7 @@ static int add_setting(struct reader *reader, const struct rf_option *option, co
                             option->name);
     }
     sources->settings.line = (int)reader->lines.number;
-    const int code = check_unquoted(option->name, value, err);
+    const int code = check_plain(option, option->name, value, err);
     return code < 0 ? code
                     : rf_options_assign(sources->options, option, value, &sources->settings, err);
 }
@@ -193,7 +211,7 @@ static int read_variable(struct rf_config_sources *sources, size_t index, struct
         (option->scope & RF_CONFIG_SOURCES_NO_VARIABLE) != 0) {
         return 0;
     }
-    int code = check_unquoted(name, value, err);
+    int code = check_plain(option, name, value, err);
     if (code < 0) {
         return code;
     }

@@ -266,7 +266,7 @@ const char *rf_etcd_options_remedy(const struct rf_etcd_options *options, int co
     case RF_ETLS:
         return "check -etcd-ca-file, -etcd-cert-file and the names in etcd's certificate";
     case RF_EAUTH:
-        return "check -etcd-user and -etcd-password-file";
+        return "check -etcd-user and -etcd-password-file, whose first line counts with its spaces";
     case RF_EDENIED:
         return options->is_store ? "grant the user readwrite on the keys under -etcd-prefix, and "
                                    "read on imported keys"

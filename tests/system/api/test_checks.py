@@ -345,14 +345,18 @@ def silent_tls_server(cluster, context):
 @pytest.mark.parametrize("scheme", ["https", "grpcs"])
 def test_a_refused_tls_handshake_is_told_from_a_closed_connection(cluster, scheme):
     pem = certificate(cluster)
-    contexts = {name: ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER) for name in ("name", "tls12", "tls13", "no-alert", "closes")}
+    contexts = {
+        name: ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER) for name in ("name", "tls12", "tls13", "no-alert", "closes")
+    }
     for context in contexts.values():
         context.load_cert_chain(pem)
         context.set_alpn_protocols(["h2", "http/1.1"])
     contexts["name"].sni_callback = lambda *_: ssl.ALERT_DESCRIPTION_UNRECOGNIZED_NAME
     contexts["tls12"].maximum_version = ssl.TLSVersion.TLSv1_2
     contexts["tls12"].verify_mode = contexts["tls13"].verify_mode = ssl.CERT_REQUIRED
-    contexts["no-alert"].verify_mode = ssl.CERT_OPTIONAL  # To a client, that is a refusal whose alert a reset has discarded.
+    contexts[
+        "no-alert"
+    ].verify_mode = ssl.CERT_OPTIONAL  # To a client, that is a refusal whose alert a reset has discarded.
     registry = cluster.registry("-allow-leases")
     for name, context in contexts.items():
         port = silent_tls_server(cluster, context)
@@ -387,7 +391,9 @@ def test_a_server_that_answers_without_a_client_certificate_is_judged_by_its_sta
     registry = cluster.registry("-allow-leases")
     port = server.server_port
     for status in "200", "400", "503":
-        start_check(registry, "registry", status, f"127.0.0.1:{port}", f"https://:{port}/{status}", timeout_ms=10000, fall=1)
+        start_check(
+            registry, "registry", status, f"127.0.0.1:{port}", f"https://:{port}/{status}", timeout_ms=10000, fall=1
+        )
     until_equal(
         lambda: {name: member["in_ring"] or member.get("output") for name, member in registry.members("web").items()},
         {"200": True, "400": "status 400; the server asks for a client certificate", "503": "status 503"},

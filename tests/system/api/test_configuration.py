@@ -103,7 +103,11 @@ class TestReading:
             "allow-leases": "NAME = true",
             "[gossip]": "no sections",
             "version = true": "remove the line",
-            "label = a\0b": "plain text",
+            "label = a\0b": "not UTF-8 text",
+            "# old\rlabel = a": "LF or CRLF",
+            "label = \u201ca\u201d": "without quotes",
+            "label = a\u00a0": "an invisible character",
+            "label\u00a0= a": "a no-break space",
             "registries = " + "a," * 40000: "several lines",
             "keyring-file = missing": "create it",
             f"encrypt {KEY}": "NAME = VALUE",
@@ -112,6 +116,22 @@ class TestReading:
             assert re.search("r.conf:2: .*" + re.escape(words), self.refusal(f"id = a\n{line}\n"))
         assert "cannot read missing: No such file" in self.refusal("", "-config", "missing")
         assert "cannot read .: Is a directory" in self.refusal("", "-config", ".")
+
+    def test_a_variable_as_an_env_file_leaves_it_is_refused(self):
+        for name, value, words in (
+            ("REGISTRIES", '"a,b,c"', "without quotes"),
+            ("LABEL", "'a'", "without quotes"),
+            ("LABEL", "a ", "'a ' begins or ends with a space"),
+            ("LABEL", "a\r", r"'a\x0d'"),
+            ("REGISTRIES", "a;b", "with commas"),
+            ("REGISTRIES", "a\uff0cb", "with commas"),
+            ("REGISTRIES", "a,\u00a0b", r"'\xc2\xa0b'"),
+            ("ADVERTISE", "a;b", "expected a host name"),
+        ):
+            assert re.search(f"REGFAST_{name}: .*{re.escape(words)}", self.refusal("", **{f"REGFAST_{name}": value}))
+        assert self.registry("", "-check-config", REGFAST_REGISTRIES=" a,\n\tb,\r\n").returncode == 0
+        assert self.registry("", "-check-config", REGFAST_HTTP_HOSTS="a, b, ").returncode == 0
+        assert self.values("", "-label", '"a"')["label"] == ('"a"', "command line")
 
     def test_variables_of_other_programs_are_ignored(self):
         others = "PORT SERVICE_HOST SERVICE_PORT PORT_9800_TCP_ADDR DNS_PORT ADMIN LIBRARY VERSION".split()

@@ -75,7 +75,9 @@ def test_a_number_that_helm_would_rewrite_is_refused(cluster, plane, place):
     values = cluster.dir / "values.yaml"
     for value in "123456789012", "1000000", "1.10", "{a: b}":
         values.write_text(f"{place}:\n  account: {value}\n")
-        assert re.search("account is not a string.*in quotes", helm(plane, "template", CHART, "-f", values, code=1).stderr)
+        assert re.search(
+            "account is not a string.*in quotes", helm(plane, "template", CHART, "-f", values, code=1).stderr
+        )
     values.write_text(f'{place}:\n  account: "1.10"\n  port: 65535\n')
     output = helm(plane, "template", CHART, "-f", values, "--set", f"{place}.long=123456789012").stdout
     assert all(pair in output for pair in ('"account": "1.10"', '"port": "65535"', '"long": "123456789012"'))

@@ -439,7 +439,9 @@ def test_a_name_with_a_space_or_an_invisible_character_at_one_end(cluster):
     registry.put("zoned", "a", meta={"zone": "eu-1 "})
     registry.put("\ufeffmarked", "a")
     registry.put("ids", "a\u00a0")
-    findings = expect(registry, "warning padded_name zoned", "warning padded_name \ufeffmarked", "notice padded_name ids")
+    findings = expect(
+        registry, "warning padded_name zoned", "warning padded_name \ufeffmarked", "notice padded_name ids"
+    )
     names = "zone 'eu-1 '", r"name '\xef\xbb\xbfmarked'", r"id 'a\xc2\xa0'"
     assert all(name in finding["problem"] for name, finding in zip(names, findings, strict=True))
 
