@@ -14,9 +14,32 @@ enum { FILE_SIZE_MAX = 4 << 20 };
 
 static char no_passphrase[] = ""; /* without one, OpenSSL may prompt on the terminal */
 
+/*
+ * OpenSSL silently skips a certificate whose first line has anything before BEGIN. So this drops
+ * the byte order marks of files that were joined with cat, and returns how many it must find.
+ */
+static int copy_lines(struct rf_slice pem, BIO *output)
+{
+    static const char mark[] = "\xef\xbb\xbf";
+    static const char begin[] = "BEGIN CERTIFICATE-";
+    int count = 0;
+    while (pem.size > 0) {
+        if (pem.size > strlen(mark) && memcmp(pem.data, mark, strlen(mark)) == 0) {
+            pem = rf_slice_after(pem, strlen(mark));
+        }
+        const uint8_t *end = memchr(pem.data, '\n', pem.size);
+        const size_t size = end != NULL ? (size_t)(end + 1 - pem.data) : pem.size;
+        count += pem.data[0] != '#' && memmem(pem.data, size, begin, strlen(begin)) != NULL;
+        (void)BIO_write(output, pem.data, (int)size); /* after a failure, fewer are found */
+        pem = rf_slice_after(pem, size);
+    }
+    return count;
+}
+
 rf_certificates *rf_pem_certificates(struct rf_slice pem, struct rf_error *err)
 {
-    BIO *input = BIO_new_mem_buf(pem.data, (int)pem.size);
+    BIO *input = BIO_new(BIO_s_mem());
+    const int count = input != NULL ? copy_lines(pem, input) : 0;
     rf_certificates *list = sk_X509_new_null();
     X509 *next;
     do {
@@ -26,11 +49,20 @@ rf_certificates *rf_pem_certificates(struct rf_slice pem, struct rf_error *err)
     } while (next != NULL && sk_X509_push(list, next) > 0);
     X509_free(next);
     BIO_free(input);
+    int code = 0;
     if (sk_X509_num(list) <= 0 || ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) {
-        (void)rf_error_set(
+        code = rf_error_set(
             err, -EINVAL,
             "expected certificates in PEM format, but certificate %d is missing or incomplete",
             sk_X509_num(list) + 1);
+    } else if (sk_X509_num(list) < count) {
+        code =
+            rf_error_set(err, -EINVAL,
+                         "only %d of %d certificates are in PEM format; put each BEGIN on a line "
+                         "of its own, without indentation",
+                         sk_X509_num(list), count);
+    }
+    if (code < 0) {
         sk_X509_pop_free(list, X509_free);
         list = NULL;
     }
