@@ -4,10 +4,12 @@ package regfast
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -21,13 +23,15 @@ const (
 	defaultServerName = "registry-group.regfast"
 )
 
-// credentials has the CAs and the token. While a file is unreadable, its last contents are used.
+// credentials has the CAs and the token. While a file is unusable, its last contents are used.
 type credentials struct {
 	caFile, serverName, tokenFile string
+	log                           *slog.Logger
 
-	mu    sync.Mutex
-	roots *x509.CertPool
-	token string
+	mu                        sync.Mutex
+	roots                     *x509.CertPool
+	token                     string
+	caReloader, tokenReloader textfile.Reloader
 }
 
 func newCredentials(o *Options) (*credentials, error) {
@@ -44,6 +48,7 @@ func newCredentials(o *Options) (*credentials, error) {
 		caFile:     optionOrEnv(o.CAFile, "REGFAST_CA"),
 		serverName: optionOrEnv(o.ServerName, "REGFAST_SERVER_NAME"),
 		token:      o.Token,
+		log:        o.Logger,
 	}
 	if o.Token == "" {
 		c.tokenFile = optionOrEnv(o.TokenFile, "REGFAST_TOKEN_FILE")
@@ -53,17 +58,27 @@ func newCredentials(o *Options) (*credentials, error) {
 		return nil, err
 	case o.Token != "" && o.TokenFile != "":
 		return nil, errors.New("set only one of Token and TokenFile")
-	case o.Token != "" && !isToken(o.Token):
-		return nil, errors.New("the option Token must have 1 to 255 printable characters")
+	case o.Token != "" && checkToken(o.Token) != nil:
+		return nil, fmt.Errorf("the option Token: %w", checkToken(o.Token))
 	case c.serverName != "" && c.caFile == "":
 		return nil, errors.New("a server name needs TLS; set CAFile or REGFAST_CA")
 	}
 	return c, errors.Join(c.readCAs(), c.readToken())
 }
 
-func isToken(text string) bool {
-	return text != "" && len(text) <= maxNameSize &&
-		!strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' })
+// checkToken returns an error that does not show the token.
+func checkToken(text string) error {
+	switch {
+	case strings.HasPrefix(strings.ToLower(text), "bearer "):
+		return errors.New("the token begins with 'Bearer '; remove that word")
+	case text == "":
+		return errors.New("the token is empty")
+	case len(text) > maxNameSize || strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }):
+		return errors.New("expected one line with a token of 1 to 255 printable ASCII characters, without spaces")
+	case text[0] == '"' || text[0] == '\'':
+		return errors.New("the token has quotes; remove them")
+	}
+	return nil
 }
 
 func (c *credentials) readCAs() error {
@@ -83,15 +98,16 @@ func (c *credentials) readToken() error {
 		return nil
 	}
 	data, err := textfile.Read(c.tokenFile)
-	token := strings.TrimSpace(string(data))
-	switch {
-	case err != nil && strings.Contains(c.tokenFile, "rft_"):
-		// The path looks like a token, so the error must not repeat it.
-		return errors.New("the token file cannot be read; expected a path, not a token")
-	case err != nil:
+	if err != nil {
+		if _, statErr := os.Lstat(c.tokenFile); statErr != nil && strings.Contains(c.tokenFile, "rft_") {
+			// The path looks like a token, so the error must not repeat it.
+			return errors.New("the token file cannot be read; expected a path, not a token")
+		}
 		return fmt.Errorf("token file: %w", err)
-	case !isToken(token):
-		return fmt.Errorf("token file %q: expected one line with a token", c.tokenFile)
+	}
+	token := strings.TrimSpace(string(data))
+	if err := checkToken(token); err != nil {
+		return fmt.Errorf("token file: %s: %w", c.tokenFile, err)
 	}
 	c.token = token
 	return nil
@@ -101,9 +117,41 @@ func (c *credentials) readToken() error {
 func (c *credentials) currentToken() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// After an error, the previous token stays in use.
-	_ = c.readToken()
+	c.tokenReloader.Reload(c.log, "token file", c.tokenFile, c.readToken)
 	return c.token
+}
+
+// currentCAs reads the CA file again, and returns nil for the CAs of the system.
+func (c *credentials) currentCAs() *x509.CertPool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.caReloader.Reload(c.log, "CA file", c.caFile, c.readCAs)
+	return c.roots
+}
+
+// poll reads the files again until ctx ends. It returns at once if there are none.
+func (c *credentials) poll(ctx context.Context) {
+	if c.tokenFile != "" || c.caFile != "" && c.caFile != systemCAs {
+		textfile.Poll(ctx, func() {
+			c.currentToken()
+			c.currentCAs()
+		})
+	}
+}
+
+// explain adds to a refusal that a file could not be read again, which may be the cause. err may be any error, or nil.
+func (c *credentials) explain(err error) error {
+	if err == nil || !isRefusal(err) || errors.Is(err, ErrInvalid) {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, fileErr := range []error{c.tokenReloader.Err, c.caReloader.Err} {
+		if fileErr != nil {
+			err = fmt.Errorf("%w; %v; the old contents stay in use", err, fileErr)
+		}
+	}
+	return err
 }
 
 // tlsConfig returns nil for plaintext. The host is one that the user has given.
@@ -111,12 +159,8 @@ func (c *credentials) tlsConfig(host string) *tls.Config {
 	if c.caFile == "" {
 		return nil
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	// After an error, the previous CAs stay in use.
-	_ = c.readCAs()
 	config := &tls.Config{
-		RootCAs:    c.roots,
+		RootCAs:    c.currentCAs(),
 		ServerName: cmp.Or(c.serverName, host),
 		MinVersion: tls.VersionTLS13,
 	}

@@ -253,6 +253,7 @@ func (s *search[T]) attempt(ctx context.Context, to target, cn *conn) outcome[T]
 	if o.conn != nil {
 		o.value, o.state, o.err = s.try(ctx, o.conn)
 	}
+	o.err = s.client.credentials.explain(o.err)
 	return o
 }
 

@@ -253,6 +253,7 @@ func (c *Client) lookup(ctx context.Context, q query) (answer, error) {
 		if cn.isOpen() {
 			o.target = cn.target
 			o.value, o.state, o.err = c.sendHedged(ctx, cn, q, now, deadline)
+			o.err = c.credentials.explain(o.err)
 			isBestKnown := known.bestRank > rankNoReply && o.rank() >= known.bestRank
 			needsNoSearch := isBackingOff || isSearching
 			switch {

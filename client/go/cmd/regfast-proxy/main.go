@@ -10,6 +10,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -124,6 +125,7 @@ func runProxy(command string, args []string) error {
 	}
 	signals := process.CatchSignals(o.sidecar.StopSignal)
 	slog.Info("starting the "+command, "version", version)
+	go o.Certificates.Poll(context.Background())
 	o.Limits = frontend.FitLimits(o.maxConnections, o.isSidecar)
 	metrics := telemetry.NewMetrics()
 	metrics.Flag("copy_current", "Whether the copy of the group is current.", func() bool { return watch.State() == regfast.Current })

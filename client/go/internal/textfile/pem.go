@@ -8,6 +8,7 @@ import (
 	"encoding/asn1"
 	"encoding/pem"
 	"fmt"
+	"strings"
 )
 
 // ReadPEM returns a text file in which encoding/pem finds every certificate. That package silently skips a
@@ -17,20 +18,31 @@ func ReadPEM(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Files that were joined with cat keep their byte order marks.
-	text = bytes.ReplaceAll(text, []byte(byteOrderMark), nil)
+	// Files that were joined with cat keep their byte order marks, and RFC 7468 allows CR as a line end.
+	text = []byte(strings.NewReplacer(byteOrderMark, "", "\r\n", "\n", "\r", "\n").Replace(string(text)))
 	intact := 0
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if _, err := asn1.Unmarshal(block.Bytes, new(asn1.RawValue)); err == nil && block.Type == "CERTIFICATE" {
 			intact++
 		}
 	}
-	count := max(bytes.Count(text, []byte("BEGIN CERTIFICATE-")), bytes.Count(text, []byte("END CERTIFICATE-")))
-	if intact < count {
+	if count := countCertificates(text); intact < count {
 		return nil, fmt.Errorf("%s: only %d of %d certificates are in PEM format; each must be complete, "+
 			"with BEGIN and END on lines of their own, without indentation", path, intact, count)
 	}
 	return text, nil
+}
+
+// countCertificates counts the certificates that a reader of the file sees, except those that are commented out.
+func countCertificates(text []byte) int {
+	var begins, ends int
+	for line := range bytes.Lines(text) {
+		if line[0] != '#' {
+			begins += bytes.Count(line, []byte("-BEGIN CERT")) - bytes.Count(line, []byte("-BEGIN CERTIFICATE REQUEST"))
+			ends += bytes.Count(line, []byte("END CERTIFICATE-"))
+		}
+	}
+	return max(begins, ends)
 }
 
 // ReadCAs returns the certificates of a PEM file.

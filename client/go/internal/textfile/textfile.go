@@ -8,7 +8,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 )
 
@@ -38,10 +37,4 @@ func ReadBytes(path string) ([]byte, error) {
 		return nil, fmt.Errorf("%s: larger than the limit of 1 MiB; check the path", path)
 	}
 	return data, err
-}
-
-// IsStream reports whether a path is a pipe or a device, for which a second read would find nothing, or block.
-func IsStream(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeDevice) != 0
 }

@@ -60,6 +60,8 @@ func TestReadCAsDropsNoCertificate(t *testing.T) {
 	for name, text := range map[string]string{
 		"one mark":  "\ufeff" + a + b,
 		"two marks": "\ufeff" + a + "\n\ufeff" + b,
+		"comment":   a + b + "#" + strings.ReplaceAll(newCA(t), "\n", "\n#"),
+		"CR":        strings.ReplaceAll(a+b, "\n", "\r"),
 		"CRLF":      strings.ReplaceAll("# a\n"+a+"# b\n"+b, "\n", "\r\n"),
 	} {
 		if got, err := ReadCAs(save(t, text)); err != nil || !got.Equal(want) {

@@ -6,10 +6,12 @@ package certs
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -30,10 +32,11 @@ type Store struct {
 	// IsMember says that the proxy's own certificate must be valid for the group too.
 	IsMember bool
 
-	mu     sync.Mutex
-	pair   *tls.Certificate
-	roots  *x509.CertPool
-	readAt time.Time
+	mu         sync.Mutex
+	pair       *tls.Certificate
+	roots      *x509.CertPool
+	readAt     time.Time
+	caReloader textfile.Reloader
 }
 
 // Load reads the files for the first time.
@@ -45,6 +48,13 @@ func (s *Store) Load() error {
 	return s.readPair()
 }
 
+// Poll reads the files again until ctx ends, so that a bad file is reported before a connection needs it.
+func (s *Store) Poll(ctx context.Context) {
+	if s.CertFile != "" || s.CAFile != "" {
+		textfile.Poll(ctx, func() { s.current() })
+	}
+}
+
 // current reads the files again if that is due.
 func (s *Store) current() (*tls.Certificate, *x509.CertPool) {
 	s.mu.Lock()
@@ -53,9 +63,7 @@ func (s *Store) current() (*tls.Certificate, *x509.CertPool) {
 		return s.pair, s.roots
 	}
 	s.readAt = time.Now()
-	if err := s.readRoots(); err != nil {
-		telemetry.WarnRarely("the previous CAs stay in use", "error", err)
-	}
+	s.caReloader.Reload(slog.Default(), "file of -member-ca", s.CAFile, s.readRoots)
 	if err := s.readPair(); err != nil {
 		telemetry.WarnRarely("the previous certificate stays in use", "error", err)
 	}
