@@ -121,8 +121,8 @@ public interface Client extends AutoCloseable {
     /** Builds a {@link Client}. Each method throws IllegalArgumentException for a bad value. */
     interface Builder {
         /**
-         * Turns on TLS 1.3, and trusts the CAs in a PEM file. The file is read again for each
-         * connection. The default is {@code $REGFAST_CA}, or else plaintext.
+         * Turns on TLS 1.3, and trusts the CAs in a PEM file. It may be replaced like the {@link
+         * #tokenFile}. The default is {@code $REGFAST_CA}, or else plaintext.
          */
         Builder caFile(Path file);
 
@@ -137,8 +137,9 @@ public interface Client extends AutoCloseable {
         Builder serverName(String name);
 
         /**
-         * Reads the token from a file, which may be replaced at any time. The default is {@code
-         * $REGFAST_TOKEN_FILE}. Without TLS, a token is sent only to a loopback address.
+         * Reads the token from a file, which may be replaced at any time. If the new file cannot be
+         * used, the old contents stay in use, and the logger "regfast" gets a warning. The default
+         * is {@code $REGFAST_TOKEN_FILE}. Without TLS, a token is sent only to a loopback address.
          */
         Builder tokenFile(Path file);
 

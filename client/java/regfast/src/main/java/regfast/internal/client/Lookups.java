@@ -149,7 +149,7 @@ final class Lookups {
             if (outcome.error() == null) {
                 result.complete(outcome.value());
             } else {
-                result.completeExceptionally(outcome.failure());
+                result.completeExceptionally(outcome.failure(cluster.credentials()));
             }
         }
     }
@@ -231,7 +231,9 @@ final class Lookups {
             return;
         }
         RegfastException error =
-                hasReplied && Connection.isOpen(connection) ? null : outcome.failure();
+                hasReplied && Connection.isOpen(connection)
+                        ? null
+                        : outcome.failure(cluster.credentials());
         Deadline expiry = Deadline.after(hasReplied ? RETRY_SEARCH : RETRY_CONNECTING);
         fallbacks.put(
                 fallbacks.size() < MAX_FALLBACKS ? group : OTHER_GROUPS,

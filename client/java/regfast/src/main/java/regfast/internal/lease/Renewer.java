@@ -85,7 +85,8 @@ final class Renewer {
         if (outcome.error() == null) {
             lease.recordReceipt(first, write.content, write.sent, write.receipt);
         } else {
-            lease.recordFailure(first, outcome.failure(), search.isRefusedByAll());
+            lease.recordFailure(
+                    first, outcome.failure(cluster.credentials()), search.isRefusedByAll());
         }
         RegfastException error = lease.error();
         log(error);
@@ -256,7 +257,7 @@ final class Renewer {
                     newSearch(cluster.timeout(), request).run(Deadline.after(cluster.timeout()));
             Connection.closeIfAny(outcome.connection());
             if (outcome.error() != null) {
-                throw outcome.failure();
+                throw outcome.failure(cluster.credentials());
             }
         } finally {
             Connection.closeIfAny(held);

@@ -32,6 +32,7 @@ public final class Cluster {
         this.credentials = credentials;
         this.discovery = discovery;
         this.timeout = timeout;
+        credentials.poll(threads);
     }
 
     public Registries registries() {

@@ -1,21 +1,20 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.net;
 
-import static java.nio.charset.StandardCharsets.ISO_8859_1;
-
-import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.net.Socket;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
-import java.security.KeyStore;
-import java.security.cert.Certificate;
 import java.security.cert.CertificateException;
-import java.security.cert.CertificateFactory;
+import java.time.Duration;
 import java.util.List;
+import java.util.Locale;
+import java.util.Optional;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import javax.net.ssl.SNIHostName;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLEngine;
@@ -23,9 +22,10 @@ import javax.net.ssl.SSLException;
 import javax.net.ssl.SSLParameters;
 import javax.net.ssl.SSLSocket;
 import javax.net.ssl.TrustManager;
-import javax.net.ssl.TrustManagerFactory;
 import regfast.RegfastException;
 import regfast.RegfastException.Code;
+import regfast.internal.TextFile;
+import regfast.internal.Threads;
 
 /** The CAs and the token of a client. While a file is unusable, its last contents are used. */
 public final class Credentials {
@@ -35,13 +35,13 @@ public final class Credentials {
     private static final String DEFAULT_SERVER_NAME = "registry-group.regfast";
     private static final String[] PROTOCOLS = {"TLSv1.3"};
     private static final Pattern TOKEN = Pattern.compile("[!-~]{1,255}");
-    private static final Pattern PEM_END = Pattern.compile("-----END .*-----");
+    private static final Duration POLL_INTERVAL = Duration.ofSeconds(2);
 
     private final String caFile;
     private final String serverName;
-    private final String tokenFile;
-    private volatile TrustManager[] trust; // null for the CAs of the JVM
-    private volatile String token;
+    private final String givenToken;
+    private final Optional<ReloadedFile<TrustManager[]>> cas;
+    private final Optional<ReloadedFile<String>> fileToken;
 
     /**
      * Each argument may be empty.
@@ -52,8 +52,10 @@ public final class Credentials {
         if (!token.isEmpty() && !tokenFile.isEmpty()) {
             throw new IllegalArgumentException("set only one of token and tokenFile");
         }
-        if (!token.isEmpty() && !TOKEN.matcher(token).matches()) {
-            throw new IllegalArgumentException("token: expected 1 to 255 printable characters");
+        if (tokenFile.contains("rft_") && !Files.exists(Path.of(tokenFile))) {
+            // The message leaves the secret out.
+            throw new IllegalArgumentException(
+                    "the token file does not exist; expected a path, not a token");
         }
         if (!serverName.isEmpty() && caFile.isEmpty()) {
             throw new IllegalArgumentException(
@@ -61,11 +63,18 @@ public final class Credentials {
         }
         this.caFile = caFile;
         this.serverName = serverName;
-        this.tokenFile = tokenFile;
-        this.token = token;
+        this.cas =
+                !usesTls() || caFile.equals(SYSTEM_CAS)
+                        ? Optional.empty()
+                        : Optional.of(new ReloadedFile<>("CA file", caFile, CaFile::read));
+        this.fileToken =
+                tokenFile.isEmpty()
+                        ? Optional.empty()
+                        : Optional.of(
+                                new ReloadedFile<>(
+                                        "token file", tokenFile, Credentials::readToken));
         try {
-            readCas();
-            readToken();
+            this.givenToken = token.isEmpty() ? token : checkToken(token);
             if (usesTls()) {
                 loadTls();
             }
@@ -80,65 +89,57 @@ public final class Credentials {
 
     /** Reads the file again, and returns the token or an empty string. */
     public String token() {
-        try {
-            readToken();
-        } catch (IOException e) {
-            // The last token stays.
-        }
-        return token;
+        return fileToken.map(ReloadedFile::reload).orElse(givenToken);
     }
 
-    private void readToken() throws IOException {
-        if (tokenFile.isEmpty()) {
-            return;
+    private static String readToken(String path) throws IOException {
+        return checkToken(TextFile.read(path).strip());
+    }
+
+    private static String checkToken(String text) throws IOException {
+        if (text.toLowerCase(Locale.ROOT).startsWith("bearer ")) {
+            throw new IOException("the token begins with 'Bearer '; remove that word");
         }
-        if (tokenFile.contains("rft_") && !Files.exists(Path.of(tokenFile))) {
-            // The message leaves the secret out.
-            throw new IOException("the token file does not exist; expected a path, not a token");
+        if (text.isEmpty()) {
+            throw new IOException("the token is empty");
         }
-        String text = read("token file", tokenFile).strip();
         if (!TOKEN.matcher(text).matches()) {
-            throw new IOException("token file '" + tokenFile + "': expected one line with a token");
-        }
-        token = text;
-    }
-
-    private static String read(String what, String file) throws IOException {
-        try {
-            return Files.readString(Path.of(file), ISO_8859_1);
-        } catch (IOException e) {
-            throw new IOException(what + " '" + file + "': cannot be read: " + e, e);
-        }
-    }
-
-    private void readCas() throws IOException {
-        if (!usesTls() || caFile.equals(SYSTEM_CAS)) {
-            return;
-        }
-        String text = read("CA file", caFile);
-        byte[] pem = text.getBytes(ISO_8859_1);
-        try {
-            // The JDK ignores an incomplete last block, so it would accept a half-written file.
-            int lastBlock = text.lastIndexOf("-----BEGIN");
-            if (lastBlock >= 0 && !PEM_END.matcher(text).find(lastBlock)) {
-                throw new CertificateException("the last certificate is incomplete");
-            }
-            KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
-            store.load(null, null);
-            CertificateFactory parser = CertificateFactory.getInstance("X.509");
-            for (Certificate ca : parser.generateCertificates(new ByteArrayInputStream(pem))) {
-                store.setCertificateEntry("ca-" + store.size(), ca);
-            }
-            if (store.size() == 0) {
-                throw new CertificateException("no certificate");
-            }
-            TrustManagerFactory factory = TrustManagerFactory.getInstance("PKIX");
-            factory.init(store);
-            trust = factory.getTrustManagers();
-        } catch (GeneralSecurityException e) {
             throw new IOException(
-                    "CA file '" + caFile + "': expected certificates in PEM format", e);
+                    "expected one line with a token of 1 to 255 printable ASCII characters,"
+                            + " without spaces");
         }
+        if (text.startsWith("\"") || text.startsWith("'")) {
+            throw new IOException("the token has quotes; remove them");
+        }
+        return text;
+    }
+
+    private Stream<ReloadedFile<?>> files() {
+        return Stream.concat(fileToken.stream(), cas.stream());
+    }
+
+    /** Keeps reading the files, so that a bad one is reported before a connection needs it. */
+    void poll(Threads threads) {
+        if (files().findAny().isPresent()) {
+            var _ =
+                    threads.schedule(
+                            POLL_INTERVAL,
+                            () -> {
+                                try {
+                                    files().forEach(ReloadedFile::reload);
+                                } finally {
+                                    poll(threads);
+                                }
+                            });
+        }
+    }
+
+    /** Returns what a refusal must add about files that could not be read again. */
+    String problems() {
+        return files().map(ReloadedFile::problem)
+                .filter(problem -> !problem.isEmpty())
+                .map(problem -> "; " + problem)
+                .collect(Collectors.joining());
     }
 
     /**
@@ -197,11 +198,7 @@ public final class Credentials {
 
     /** A new context has no sessions to resume, so each connection verifies its certificate. */
     private SSLContext newContext() {
-        try {
-            readCas();
-        } catch (IOException e) {
-            // The last CAs stay.
-        }
+        TrustManager[] trust = cas.map(ReloadedFile::reload).orElse(null); // null: those of the JVM
         try {
             SSLContext context = SSLContext.getInstance("TLSv1.3");
             context.init(null, trust, null);

@@ -47,12 +47,15 @@ public record Outcome<T>(
     }
 
     /** Returns the error for the user, with the address of the registry, or null. */
-    public RegfastException failure() {
+    public RegfastException failure(Credentials credentials) {
         if (error == null) {
             return null;
         }
         Code code = error instanceof RegfastException known ? known.code() : Code.UNAVAILABLE;
         String reason = error.getMessage() != null ? error.getMessage() : "no reply in time";
+        if (Errors.isRefusal(error) && code != Code.INVALID) {
+            reason += credentials.problems();
+        }
         return new RegfastException(code, reason + " (registry " + target.address() + ")", error);
     }
 }

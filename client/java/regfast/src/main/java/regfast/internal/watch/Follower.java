@@ -105,7 +105,7 @@ final class Follower implements Runnable {
         Throwable error = outcome.error();
         try {
             if (error != null) {
-                report(outcome.failure());
+                report(outcome.failure(cluster.credentials()));
             } else {
                 error = follow(outcome.value());
             }

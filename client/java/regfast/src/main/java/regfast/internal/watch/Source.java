@@ -79,7 +79,7 @@ public final class Source {
                         .run(Deadline.after(cluster.timeout()));
         Connection.closeIfAny(outcome.connection());
         if (outcome.error() != null) {
-            throw outcome.failure();
+            throw outcome.failure(cluster.credentials());
         }
         if (outcome.state() == UNAVAILABLE) {
             throw outcome.value().notSynchronized();
