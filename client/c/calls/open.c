@@ -182,6 +182,11 @@ void regfast_close(struct regfast_client *client)
     free(client);
 }
 
+void regfast_set_log(void (*log)(const char *line))
+{
+    rf_credentials_set_log(log);
+}
+
 const char *regfast_last_registry(const struct regfast_client *client)
 {
     return client != NULL ? client->server : "";

@@ -3,12 +3,14 @@
 
 #include <errno.h>
 #include <openssl/ssl.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "client/c/connection/tls.h"
+#include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/os/text_file.h"
 #include "core/security/secure_dir.h"
@@ -19,6 +21,9 @@
 #define SYSTEM_CAS "system"
 
 enum { CA_FILE_SIZE_MAX = 4 * 1024 * 1024 }; /* a bundle of all public CAs has 220 KB */
+enum { POLL_INTERVAL_MS = 2000 };
+
+static void (*_Atomic application_log)(const char *line);
 
 /* ---- files ---- */
 
@@ -50,23 +55,74 @@ static int read_ca(struct rf_credentials *credentials, struct rf_error *err)
     return code < 0 ? name_file(code, "CA file", credentials->ca_file, err) : 0;
 }
 
-static int read_token(struct rf_credentials *credentials, struct rf_error *err)
+static int read_token(const char *path, char *ret_token, struct rf_error *err)
 {
-    const int code = rf_token_read(credentials->token_file, credentials->token, err);
-    return code < 0 ? name_file(code, "token file", credentials->token_file, err) : 0;
+    const int code = rf_token_read(path, ret_token, err);
+    return code < 0 ? name_file(code, "token file", path, err) : 0;
 }
 
 /* Reads both files, even if one fails. */
-static int read_files(struct rf_credentials *credentials, struct rf_error *err)
+static void read_files(struct rf_credentials *credentials, char *ret_token)
 {
-    const int ca_code = credentials->ca_file != NULL ? read_ca(credentials, err) : 0;
-    const int token_code = credentials->token_file != NULL ? read_token(credentials, err) : 0;
-    return token_code < 0 ? token_code : ca_code;
+    struct rf_error *ca = &credentials->ca_state.error;
+    struct rf_error *token = &credentials->token_state.error;
+    ca->code = credentials->ca_file != NULL ? read_ca(credentials, ca) : 0;
+    token->code =
+        credentials->token_file != NULL ? read_token(credentials->token_file, ret_token, token) : 0;
 }
 
 void rf_credentials_refresh(struct rf_credentials *credentials)
 {
-    credentials->unreadable.code = read_files(credentials, &credentials->unreadable);
+    read_files(credentials, credentials->token);
+}
+
+/* Returns whether the log lacks the file's state, and then writes the line. */
+static bool take_news(struct rf_credentials_file *file, const char *what, char *ret_line)
+{
+    const bool is_usable = file->error.code == 0;
+    if (file->error.code == file->reported.code &&
+        (is_usable || strcmp(file->error.text, file->reported.text) == 0)) {
+        return false;
+    }
+    file->reported = file->error;
+    (void)snprintf(ret_line, RF_CREDENTIALS_LINE_SIZE,
+                   is_usable ? "the %s is usable again" : "%s; the old contents stay in use",
+                   is_usable ? what : file->error.text);
+    return true;
+}
+
+uint64_t rf_credentials_poll(struct rf_credentials *credentials, uint64_t now_ns,
+                             char ret_line[RF_CREDENTIALS_LINE_SIZE])
+{
+    ret_line[0] = '\0';
+    if ((credentials->ca_file == NULL && credentials->token_file == NULL) ||
+        atomic_load(&application_log) == NULL) {
+        return UINT64_MAX;
+    }
+    if (now_ns >= credentials->poll_ns) {
+        /* rf_credentials_has_new_token must still see which token the connection has. */
+        char token[sizeof(credentials->token)];
+        read_files(credentials, token);
+        OPENSSL_cleanse(token, sizeof(token));
+        if (!take_news(&credentials->token_state, "token file", ret_line) &&
+            !take_news(&credentials->ca_state, "CA file", ret_line)) {
+            credentials->poll_ns = now_ns + POLL_INTERVAL_MS * RF_MS;
+        }
+    }
+    return credentials->poll_ns;
+}
+
+void rf_credentials_set_log(void (*log)(const char *line))
+{
+    atomic_store(&application_log, log);
+}
+
+void rf_credentials_log(const char *line)
+{
+    void (*log)(const char *) = line[0] != '\0' ? atomic_load(&application_log) : NULL;
+    if (log != NULL) {
+        log(line);
+    }
 }
 
 bool rf_credentials_has_new_token(const struct rf_credentials *credentials)
@@ -92,9 +148,13 @@ int rf_credentials_check_plaintext(const struct rf_credentials *credentials,
 
 void rf_credentials_explain(const struct rf_credentials *credentials, struct rf_error *refusal)
 {
-    if (credentials->unreadable.code < 0) {
-        (void)rf_error_prefix(refusal, refusal->code, "%s; with its old contents",
-                              credentials->unreadable.text);
+    const struct rf_error *ca = &credentials->ca_state.error;
+    const struct rf_error *token = &credentials->token_state.error;
+    /* A message has room for only one file. */
+    const struct rf_error *cause =
+        token->code == 0 || (refusal->code == RF_ETLS && ca->code < 0) ? ca : token;
+    if (cause->code < 0) {
+        (void)rf_error_prefix(refusal, refusal->code, "%s; with its old contents", cause->text);
     }
 }
 
@@ -201,7 +261,11 @@ int rf_credentials_init(struct rf_credentials *credentials,
         (code = set_token(credentials, options->token_file, options->token, err)) < 0) {
         return code;
     }
-    return read_files(credentials, err);
+    rf_credentials_refresh(credentials);
+    credentials->poll_ns = rf_clock_ns() + POLL_INTERVAL_MS * RF_MS;
+    const struct rf_error *token = &credentials->token_state.error;
+    const struct rf_error *failure = token->code < 0 ? token : &credentials->ca_state.error;
+    return failure->code < 0 ? rf_error_set(err, failure->code, "%s", failure->text) : 0;
 }
 
 void rf_credentials_copy(struct rf_credentials *copy, const struct rf_credentials *credentials)

@@ -28,6 +28,14 @@ struct rf_credentials_options {
         (options)->ca_file, (options)->server_name, (options)->token_file, (options)->token \
     }
 
+/* The state of the CA file or the token file since it was first read. */
+struct rf_credentials_file {
+    struct rf_error error;    /* why older contents are in use; code 0: the file is usable */
+    struct rf_error reported; /* `error`, as the application's log knows it */
+};
+
+enum { RF_CREDENTIALS_LINE_SIZE = RF_ERROR_TEXT_SIZE + 64 };
+
 /* All zero means plaintext without a token. */
 struct rf_credentials {
     SSL_CTX *tls;                           /* NULL: plaintext */
@@ -37,9 +45,11 @@ struct rf_credentials {
     char *ca_file;                          /* absolute; NULL: the system's CAs, or no TLS */
 
     /* private */
-    char *token_file;           /* absolute, or NULL */
-    struct rf_slice ca_pem;     /* from which `tls` was made */
-    struct rf_error unreadable; /* why the last refresh kept an older CA or token; code 0: none */
+    char *token_file;       /* absolute, or NULL */
+    struct rf_slice ca_pem; /* from which `tls` was made */
+    struct rf_credentials_file ca_state;
+    struct rf_credentials_file token_state;
+    uint64_t poll_ns; /* when rf_credentials_poll next reads the files */
 };
 
 /* Whether these options or the environment name a token, even an invalid one. */
@@ -62,6 +72,20 @@ void rf_credentials_copy(struct rf_credentials *copy, const struct rf_credential
  * written, or the process may have dropped privileges.
  */
 void rf_credentials_refresh(struct rf_credentials *credentials);
+
+/* Sets the function of regfast_set_log. */
+void rf_credentials_set_log(void (*log)(const char *line));
+
+/*
+ * Reads the files if that is due, so that an unusable one is reported before a connection needs it.
+ * It leaves `token` unchanged. `ret_line` gets a line for rf_credentials_log, or "".
+ * Returns when the next poll is due, or UINT64_MAX.
+ */
+uint64_t rf_credentials_poll(struct rf_credentials *credentials, uint64_t now_ns,
+                             char ret_line[RF_CREDENTIALS_LINE_SIZE]);
+
+/* Passes a line to the application, unless it is empty. The caller must hold no lock. */
+void rf_credentials_log(const char *line);
 
 /* Whether the next refresh would change the token. Reads its file. */
 bool rf_credentials_has_new_token(const struct rf_credentials *credentials);

@@ -36,8 +36,8 @@ struct regfast_options {
 
 /*
  * Creates a client. `registries` is a list of up to 16 addresses: "HOST:PORT,HOST:PORT,...". The
- * default port is 9800. An IPv6 address needs brackets: "[::1]:9800". Spaces around commas are
- * allowed. `options` may be NULL for the defaults.
+ * default port is 9800. An IPv6 address needs brackets: "[::1]:9800". White space around an
+ * entry and empty entries are skipped. `options` may be NULL for the defaults.
  *
  * The client connects on the first call, and stays with the first registry that responds. If the
  * connection breaks, or the registry shuts down or times out, the call is retried once on another
@@ -59,7 +59,8 @@ struct regfast_options {
  * A TLS handshake may take another `connect_timeout_ms`, or with only one address the rest of the
  * call's time. With a CA file the client never falls back to plaintext. Without one it sends its
  * token only to a loopback address. Both files are read again for each connection, so replacing
- * them needs no restart. If one has become unreadable, its last contents are used.
+ * them needs no restart. If one has become unusable, its last contents are used; see
+ * regfast_set_log.
  *
  * If a registry refuses the client, or its certificate is not valid, the others are tried. If none
  * accepts, the call fails with REGFAST_EUNAUTHENTICATED, REGFAST_EDENIED or REGFAST_ETLS, and the
@@ -83,6 +84,16 @@ REGFAST_API int regfast_open(const char *registries, const struct regfast_option
  * threads first if they call in a loop. Free the readers and trackers of its watches first.
  */
 REGFAST_API void regfast_close(struct regfast_client *client);
+
+/*
+ * Sets the function that learns when a replaced CA file or token file cannot be used, and when it
+ * is usable again. It gets one line, without a newline, from each client and each lease that has
+ * the file. These then check their files every 2 seconds, or without `background` during calls.
+ * Call it before you open a client or register. NULL, the default, turns the checks off.
+ * Threads: The setting applies to the whole process. `log` runs on the library's threads, or within
+ * a call on a client without `background`. It must not block, or call functions of this library.
+ */
+REGFAST_API void regfast_set_log(void (*log)(const char *line));
 
 /*
  * The registry that sent the last reply, as "HOST:PORT", or "" before the first reply.

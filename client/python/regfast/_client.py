@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from types import TracebackType
 from typing import Self
 
-from . import _library
+from . import _library, _log
 from ._guard import Guard, T, renew_in_children
 from ._library import FilePath, Registries, bytes_of, call, key_of, lib, registries_of
 from ._library import secret_of, strings_of, text_of
@@ -44,8 +44,8 @@ class Client:
     token_file       the file with the token (REGFAST_TOKEN_FILE)
     token            the token itself, instead of `token_file`
 
-    Both files are read again for each connection. If no registry accepts the client, a call raises
-    a RefusedError.
+    Both files may be replaced at any time. If a new file cannot be used, the old contents stay in use,
+    and the logger "regfast" gets a warning. If no registry accepts the client, a call raises a RefusedError.
 
     The client is thread-safe; without `background`, calls are serialized. In a forked child it
     reads both files again, and gets its own connection and thread on first use. Only a client
@@ -122,7 +122,11 @@ class Client:
         self.close()
 
     def __del__(self) -> None:
-        if getattr(self, "_handle", None):
+        if not getattr(self, "_handle", None):
+            return
+        if _log.is_in_callback():  # the library's thread cannot wait for itself
+            threading.Thread(target=self.close).start()
+        else:
             self.close()
 
     def close(self) -> None:

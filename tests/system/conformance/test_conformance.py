@@ -1,18 +1,20 @@
 # SPDX-License-Identifier: MIT
 """What every client library must do, against real registries: see docs/internals/conformance.md."""
 
+import codecs
 import contextlib
 import re
 import select
 import shutil
 import socketserver
+import ssl
 import threading
 import time
 from collections import Counter
 from urllib.parse import quote
 
 import pytest
-from harness import until
+from harness import run, until, until_equal
 from harness.placements import vectors
 from scenarios import (
     CLOSED,
@@ -482,6 +484,78 @@ def test_a_revoked_token_is_reported_until_its_file_is_replaced(start, secured):
     await_member(secured, "a", state="alive")
     driver.reaches("mine current", "owns", "a", KEY)
     driver.reaches("current " + listed("a"), "remote", 1, KEY)
+
+
+def test_files_may_have_byte_order_marks_and_crlf(start, cluster, secured):
+    secure = secured.secure
+    other = cluster.secure(name="other").ca
+    bundle, token = secure.dir / "bundle.pem", secure.token_file("old")
+    token.write_text(token.read_text(), "utf-8-sig", newline="\r\n")
+    put(secured, "a")
+    for cas in (secure.ca, other), (other, secure.ca):
+        bundle.write_bytes(b"\r\n".join(codecs.BOM_UTF8 + ca.read_bytes().replace(b"\n", b"\r\n") for ca in cas))
+        driver = start(secured, env=secure.variables("old") | {"REGFAST_CA": bundle})
+        assert driver.ask("remote", 1, KEY) == "current " + listed("a")
+
+
+def test_an_indented_ca_of_a_bundle_is_read_or_refused(command, cluster, secured):
+    bundle = secured.secure.dir / "bundle.pem"
+    bundle.write_text(cluster.secure(name="other").ca.read_text() + " " + secured.secure.ca.read_text())
+    env = secured.secure.variables("old") | {"REGFAST_CA": bundle}
+    put(secured, "a")
+    done = run(*command, secured.addr, "web", env=env, input="remote 1 00\n", code=None)
+    assert done.stdout.strip() == ("current " + listed("a") if done.returncode == 0 else "")
+
+
+@pytest.mark.unsanitized
+@pytest.mark.parametrize("command", ["java"], indirect=True)
+def test_java_reads_a_ca_in_der_format(start, secured):
+    der = secured.secure.dir / "ca.der"
+    der.write_bytes(ssl.PEM_cert_to_DER_cert(secured.secure.ca.read_text()))
+    put(secured, "a")
+    driver = start(secured, env=secured.secure.variables("old") | {"REGFAST_CA": der})
+    assert driver.ask("remote", 1, KEY) == "current " + listed("a")
+
+
+def replace(path, contents):
+    """Unlike a write, it never shows an empty file."""
+    path.with_suffix(".new").write_bytes(contents)
+    path.with_suffix(".new").replace(path)
+
+
+def test_an_unusable_new_file_is_reported_once_without_a_new_connection(start, secured):
+    secure = secured.secure
+    token, ca = secure.token_file("old"), secure.dir / "client.pem"
+    good = token.read_bytes()
+    shutil.copy(secure.ca, ca)
+    put(secured, "a")
+    driver = watching(start(secured, env=secure.variables("old") | {"REGFAST_CA": ca}))
+
+    def count(pattern):
+        return len(re.findall(pattern, driver.log()))
+
+    replace(token, b"Bearer " + good)
+    replace(ca, ca.read_text().encode("utf-16"))
+    until(lambda: count("old.token.*begins with 'Bearer '") and count("client.pem.*Save it as UTF-8"))
+    replace(token, good)
+    until(lambda: count("token file is usable again"))
+    replace(token, b"Bearer " + good)
+    until_equal(lambda: count("old.token.*begins with 'Bearer '"), 2)
+    assert driver.ask("remote", 1, KEY) == "current " + listed("a")
+    assert count("the old contents stay in use") == 3 and good.decode().strip() not in driver.log()
+
+
+@pytest.mark.unsanitized
+@pytest.mark.parametrize("command", ["go", "java"], indirect=True)  # test_credentials.py has this test for C
+def test_a_refusal_names_the_unusable_token_file(start, secured):
+    secure = secured.secure
+    driver = watching(joined(start(secured, env=secure.variables("old"))))
+    replace(secure.token_file("old"), secure.token_file("new").read_text().encode("utf-16"))
+    driver.wait_for("the old contents stay in use")
+    secure.tokens.write_text(re.sub(r"(?m)^old\s.*\n", "", secure.tokens.read_text()))
+    secured.reload()
+    for subject in "not registered", "cannot watch":
+        driver.wait_for(f"{subject}.*revoked.*old.token.*Save it as UTF-8")
 
 
 # ---- slow start ----

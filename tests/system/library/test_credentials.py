@@ -383,6 +383,33 @@ def test_a_watch_and_a_lease_report_a_revocation_and_recover(cluster, own, loss)
     assert secure.token("shop") not in watch.log() + service.log() + registry.log()
 
 
+def test_a_watch_and_a_lease_report_an_unusable_new_token_before_the_revocation(cluster, own):
+    secure, registry = own
+    watch = cluster.start(cluster.build.regfast, "-s", registry.addr, "watch", "shop", env=secure.variables("shop"))
+    service = register(cluster, registry.addr, "-ttl", "3s", env=secure.variables("shop"))
+    watch.wait_for("shop-1")
+    service.wait_for("joined")
+    (cluster.dir / "next").write_text(secure.token("shop"), "utf-16")
+    os.replace(cluster.dir / "next", secure.token_file("shop"))
+    for program in watch, service:
+        program.wait_for("shop.token.*Save it as UTF-8; the old contents stay in use")
+    secure.tokens.write_text(re.sub(r"(?m)^shop\s.*", "", secure.tokens.read_text()))
+    registry.reload()
+    watch.wait_for("stale.*shop.token.*UTF-16")
+    service.wait_for("no longer registered: .*shop.token.*UTF-16")
+    for program in watch, service:
+        assert program.log().count("the old contents stay in use") == 1
+
+
+@python
+def test_python_logs_an_unusable_new_token_of_a_member(regfast, cluster, own, caplog):
+    secure, registry = own
+    files = {"ca_file": secure.ca, "token_file": secure.token_file("shop")}
+    with regfast.register(group="shop-a", id="a", addr="h:80", registries=registry.addr, lease=True, **files):
+        secure.token_file("shop").unlink()
+        until(lambda: re.search("shop.token.*No such file.*the old contents stay in use", caplog.text))
+
+
 @pytest.mark.both_backends
 def test_a_watch_and_a_lease_follow_new_files(cluster, own):
     """A renewed certificate, a new token without a gap in the lease, and then a restart with another CA."""

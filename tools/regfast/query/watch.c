@@ -317,8 +317,14 @@ static int run(struct watcher *watcher)
     return status;
 }
 
+static void log_library_line(const char *line)
+{
+    (void)fprintf(stderr, "regfast: %s\n", line);
+}
+
 int rf_cli_watch(const struct cli_options *options)
 {
+    regfast_set_log(log_library_line);
     char error[REGFAST_ERROR_SIZE];
     struct watcher watcher = {.options = options,
                               .group = options->arguments[0],

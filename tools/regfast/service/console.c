@@ -9,10 +9,19 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "client/c/regfast.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
 enum { PRINT_TIMEOUT_MS = 500, LINE_SIZE = 1024 };
+
+static struct cli_console
+    open_console; /* a copy, since the library's threads may outlive a command */
+
+static void log_library_line(const char *line)
+{
+    rf_cli_log(&open_console, "%s", line);
+}
 
 int rf_cli_console_open(struct cli_console *console, sigset_t signals, bool has_stdout,
                         struct rf_error *err)
@@ -26,6 +35,8 @@ int rf_cli_console_open(struct cli_console *console, sigset_t signals, bool has_
     }
     int code = rf_async_log_start(STDERR_FILENO, &console->err, err);
     console->out = console->err;
+    open_console = *console;
+    regfast_set_log(code == 0 ? log_library_line : NULL);
     if (code != 0 || !has_stdout) {
         return code;
     }

@@ -356,8 +356,14 @@ static const char *error_name(int code)
     }
 }
 
+static void log_line(const char *line)
+{
+    (void)fprintf(stderr, "%s\n", line);
+}
+
 int main(int argc, char **argv)
 {
+    regfast_set_log(log_line);
     const char *heartbeat = getenv("RF_HEARTBEAT_MS");
     const char *memory = getenv("RF_MAX_COPY_MEMORY");
     const struct regfast_options options = {
