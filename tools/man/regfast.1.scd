@@ -46,8 +46,8 @@ In a pipe, lists are tab-separated and have no header.
 
 *match* GROUP KEY...
 	Prints each key with the id and address of its owner. The KEY - reads keys from standard input, one per line. Lines end
-	with LF or CRLF, and a byte order mark is skipped. Spaces belong to the key, and an empty line is the empty key. With
-	\-zone or -spread it also prints the zone of the member, and whether it is the owner.
+	with LF or CRLF, and a UTF-8 BOM is skipped. Spaces belong to the key, and an empty line is the empty key. With -zone or
+	\-spread it also prints the zone of the member, and whether it is the owner.
 
 	With -placement and -servers there is no GROUP, and no registry is queried. The result is the server that nginx,
 	HAProxy, twemproxy or gRPC would choose.
@@ -102,9 +102,9 @@ In a pipe, lists are tab-separated and have no header.
 
 *doctor*
 	Asks all registries, and checks their agreement, peer streams, clocks, ports, descriptors, versions, certificates and
-	files, and the members, shares, load and pins of each group. Prints what is wrong, worst first, with a command and a
-	section of docs/operations/runbook.md. Run a command after HOST# as root on that host. Nothing is changed. Problems that
-	end within -wait are left out. Name all registries in -registries, so that a split cluster is noticed.
+	files, and the members, names, shares, load and pins of each group. Prints what is wrong, worst first, with a command
+	and a section of docs/operations/runbook.md. Run a command after HOST# as root on that host. Nothing is changed.
+	Problems that end within -wait are left out. Name all registries in -registries, so that a split cluster is noticed.
 
 	Exits with 0 if there is no problem, 1 if there is one, and 4 if no registry answers. A token needs the grants monitor
 	and read:\*; without them, the exit status is 5 instead of 0.

@@ -14,8 +14,8 @@ static const struct cli_command commands[] = {
         .arguments = "GROUP KEY...",
         .summary = "find the member that owns a key",
         .help = "Prints each key with the id and address of its owner. The KEY - reads keys\n"
-                "from standard input, one per line. Lines end with LF or CRLF, and a byte order\n"
-                "mark is skipped. Spaces belong to the key, and an empty line is the empty key.\n"
+                "from standard input, one per line. Lines end with LF or CRLF, and a UTF-8 BOM\n"
+                "is skipped. Spaces belong to the key, and an empty line is the empty key.\n"
                 "With -zone or -spread it also prints the zone of the member, and whether it is\n"
                 "the owner.\n"
                 "\n"
@@ -160,10 +160,10 @@ static const struct cli_command commands[] = {
         .arguments = "",
         .summary = "find what is wrong with the cluster, and how to fix it",
         .help = "Asks all registries, and checks their agreement, peer streams, clocks, ports,\n"
-                "descriptors, versions, certificates and files, and the members, shares, load\n"
-                "and pins of each group. Prints what is wrong, worst first, with a command and a\n"
-                "section of docs/operations/runbook.md. Run a command after HOST# as root on\n"
-                "that host. Nothing is changed. Problems that end within -wait are left out.\n"
+                "descriptors, versions, certificates and files, and the members, names, shares,\n"
+                "load and pins of each group. Prints what is wrong, worst first, with a command\n"
+                "and a section of docs/operations/runbook.md. Run a command after HOST# as root\n"
+                "on that host. Nothing is changed. Problems that end within -wait are left out.\n"
                 "Name all registries in -registries, so that a split cluster is noticed.\n"
                 "\n"
                 "Exits with 0 if there is no problem, 1 if there is one, and 4 if no registry\n"
