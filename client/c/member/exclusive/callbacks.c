@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "client/c/member/exclusive/keys.h"
 #include "client/c/member/exclusive/private.h"
@@ -73,6 +74,22 @@ void rf_exclusive_warn(struct rf_exclusive *exclusive, enum rf_warning warning, 
     (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
     rf_log(&exclusive->log, RF_LOG_WARN, "%s%s", text, limit->suffix);
+}
+
+static bool is_padded(const char *secret)
+{
+    const size_t size = strlen(secret);
+    return size > 0 && ((uint8_t)secret[0] <= ' ' || (uint8_t)secret[size - 1] <= ' ' ||
+                        strncmp(secret, "\xef\xbb\xbf", 3) == 0);
+}
+
+const char *rf_exclusive_secret_advice(const struct rf_exclusive *exclusive)
+{
+    return is_padded(exclusive->secrets[0]) || is_padded(exclusive->secrets[1])
+               ? "a secret of this member begins or ends with a space, a line end or a byte order "
+                 "mark, which is part of it; give all members the same bytes"
+               : "give all members the same secret, and check the other member for a space or a "
+                 "byte order mark in it";
 }
 
 void rf_exclusive_notify_change(struct rf_exclusive *exclusive)

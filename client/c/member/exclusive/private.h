@@ -97,6 +97,9 @@ void rf_abort_signal_connect(struct rf_abort_signal *signal, void (*notify)(void
 void rf_exclusive_queue_line(void *context, enum rf_log_level level, const char *line);
 void rf_exclusive_warn(struct rf_exclusive *exclusive, enum rf_warning warning, const char *format,
                        ...) RF_PRINTF(3, 4);
+/* The remedy for the reply "denied". It says whether a secret is padded, so it is only for the log.
+ */
+const char *rf_exclusive_secret_advice(const struct rf_exclusive *exclusive);
 void rf_exclusive_notify_change(struct rf_exclusive *exclusive);
 void *rf_exclusive_run_notifications(void *context);
 

@@ -17,6 +17,29 @@ func secretFile(t *testing.T, text string) string {
 	return path
 }
 
+func TestASecretKeepsItsBytes(t *testing.T) {
+	for _, secret := range []string{"\ufeffthe secret of the tests", " the secret of the tests ", "the secret\x00of the tests"} {
+		var o options
+		if err := o.readSecrets(secretFile(t, secret+"\r\n")); err != nil || o.sidecar.Secrets != [2]string{secret} {
+			t.Errorf("%q: %q, %v", secret, o.sidecar.Secrets, err)
+		}
+	}
+}
+
+func TestTheRefusalOfASecretFileNamesItsCause(t *testing.T) {
+	for text, cause := range map[string]string{
+		"\ufeffnone\nthe secret of the tests\n":                   "7 bytes, counting spaces and a byte order mark",
+		"the secret of the tests\n \n":                            "1 bytes, counting spaces",
+		"\xff\xfe" + strings.Repeat("a\x00", 16) + "\r\x00\n\x00": "UTF-16",
+		"the secret of the tests\n" + strings.Repeat("\n", 1<<20): "1 MiB",
+	} {
+		err := new(options).readSecrets(secretFile(t, text))
+		if err == nil || !strings.Contains(err.Error(), cause) || strings.Contains(err.Error(), "secret of the") {
+			t.Errorf("%s: %v", cause, err)
+		}
+	}
+}
+
 func TestWrongOptionsAreNamed(t *testing.T) {
 	required := "-group rooms -key query=room -mode delay -addr :1 -port 2 -secret-file " + secretFile(t, "the secret of the tests\nnone\n") + " "
 	for extra, text := range map[string]string{

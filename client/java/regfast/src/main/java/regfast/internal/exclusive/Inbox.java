@@ -136,8 +136,12 @@ final class Inbox {
     /** Returns the reply to a message that cannot be read. */
     private Reply refuse(Throwable error) {
         if (error instanceof RefusedMessageException refusal) {
+            String advice =
+                    refusal.reply() == Reply.DENIED ? "; " + Warnings.secretAdvice(options) : "";
             warnings.rarely(
-                    "a message of the exclusive handover was refused", refusal.getMessage(), null);
+                    "a message of the exclusive handover was refused",
+                    refusal.getMessage() + advice,
+                    null);
             host.update(machine -> machine.status().refused());
             return refusal.reply();
         }

@@ -548,6 +548,14 @@ final class MachineHost implements Host {
         Reply reply = null;
         try {
             reply = Reply.of(delivery.send());
+            if (reply == Reply.DENIED) {
+                String details =
+                        "by "
+                                + message.envelope.receiver.id()
+                                + "; "
+                                + Warnings.secretAdvice(options);
+                warnings.rarely("a message of the exclusive handover was denied", details, null);
+            }
         } catch (Exception | Error e) {
             boolean isAborted = apply(_ -> !deliveries.containsKey(message));
             if (message.envelope.kind != Kind.ANSWER && !isAborted) {

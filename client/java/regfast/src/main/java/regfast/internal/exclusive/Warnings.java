@@ -6,6 +6,7 @@ import static java.lang.System.Logger.Level.WARNING;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
+import regfast.Exclusive;
 import regfast.internal.Deadline;
 import regfast.internal.handover.MemberLog;
 
@@ -26,6 +27,19 @@ final class Warnings {
         if (mayLog) {
             log.log(WARNING, text + " (" + details + ")", error);
         }
+    }
+
+    /** The remedy for DENIED. It says whether a secret is padded, so it is only for the log. */
+    static String secretAdvice(Exclusive options) {
+        boolean isPadded =
+                options.secrets().stream()
+                        .anyMatch(secret ->
+                                !secret.equals(secret.trim()) || secret.startsWith("\uFEFF"));
+        return isPadded
+                ? "a secret of this member begins or ends with a space, a line end or a byte order"
+                        + " mark, which is part of it; give all members the same bytes"
+                : "give all members the same secret, and check the other member for a space or a"
+                        + " byte order mark in it";
     }
 
     /** Returns whether a text may be logged now, and if so starts its next interval. */

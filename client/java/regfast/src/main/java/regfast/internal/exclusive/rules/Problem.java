@@ -32,7 +32,7 @@ public record Problem(Cause cause, String text) {
                         + " the same TLS setting and handover path"),
         WRONG_SECRET(
                 "denied: PEER does not accept this member's secret; give all members"
-                        + " the same one"),
+                        + " the same one, in which a space or a byte order mark counts too"),
         UNANSWERED(
                 "unanswered: answers from PEER do not arrive; see its log, check for"
                         + " overload, and keep this member's server running until it has left"),
