@@ -102,6 +102,12 @@ static bool end_batch(struct rf_saved_state *state, uint64_t saved_ms)
     return true;
 }
 
+/* Release 0.1.0 ends the file with an entry that has only the reserved field 5. */
+static bool is_end_without_time(const RfPeer__Snapshot *entry)
+{
+    return entry->base.n_unknown_fields == 1 && entry->base.unknown_fields[0].tag == 5;
+}
+
 static bool load(void *context, const void *message)
 {
     struct rf_saved_state *state = ((struct rf_ring_snapshot *)context)->loaded;
@@ -120,7 +126,7 @@ static bool load(void *context, const void *message)
     if (entry->removed != NULL) {
         return set_member(&state->batch, entry->removed->group, entry->removed->id, NULL);
     }
-    if (entry->is_end || entry->saved_ms != 0) {
+    if (entry->saved_ms != 0 || is_end_without_time(entry)) {
         return end_batch(state, entry->saved_ms);
     }
     return true;
