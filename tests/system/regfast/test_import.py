@@ -664,6 +664,7 @@ class TestPrograms(Case):
             f"""
             global
                 maxconn 100
+                nbthread 1  # a thread drops its line if another one is writing to the log
             defaults
                 mode http
                 retries 0
