@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/regfast/cluster/findings.h"
 
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -25,30 +24,6 @@ static const struct {
     CLI_CHECKS(CHECK_ROW)
 #undef CHECK_ROW
 };
-
-const char *rf_cli_text(char text[CLI_TEXT_SIZE], const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(text, CLI_TEXT_SIZE, format, args);
-    va_end(args);
-    return text;
-}
-
-const char *rf_cli_shell_word(char word[CLI_TEXT_SIZE], const char *name)
-{
-    static const char plain[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:/";
-    if (name[0] != '\0' && name[strspn(name, plain)] == '\0') {
-        return rf_cli_text(word, "%s", name);
-    }
-    char *at = stpcpy(word, "'");
-    for (size_t i = 0; name[i] != '\0' && i < REGFAST_NAME_SIZE; i++) {
-        at = stpcpy(at, name[i] == '\'' ? "'\\''" : (char[]){name[i], '\0'});
-    }
-    (void)stpcpy(at, "'");
-    return word;
-}
 
 /* ---- the list ---- */
 

@@ -6,6 +6,7 @@
 #define RF_TOOLS_REGFAST_CLUSTER_FINDINGS_H
 
 #include "tools/regfast/cluster/registries.h"
+#include "tools/regfast/print/sentence.h"
 
 /* From worst to best. A notice tells what was not checked, or may be intended. */
 enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
@@ -92,16 +93,6 @@ struct cli_findings {
     size_t count;
     size_t capacity;
 };
-
-enum { CLI_TEXT_SIZE = 2304 }; /* a sentence with two quoted names of the maximum size */
-
-/* Formats into a buffer that lives until the end of the enclosing block. Truncates. */
-#define CLI_TEXT(...) rf_cli_text((char[CLI_TEXT_SIZE]){""}, __VA_ARGS__)
-const char *rf_cli_text(char text[CLI_TEXT_SIZE], const char *format, ...) RF_PRINTF(2, 3);
-
-/* A name as one word for a shell, in such a buffer. Names come from untrusted peers. */
-#define CLI_WORD(name) rf_cli_shell_word((char[CLI_TEXT_SIZE]){""}, (name))
-const char *rf_cli_shell_word(char word[CLI_TEXT_SIZE], const char *name);
 
 #define CLI_ADMIN_OPTION "-admin /var/lib/regfast/admin.sock" /* of the package */
 

@@ -7,8 +7,8 @@
 #include "core/base/entries.h"
 #include "core/base/text.h"
 #include "tools/common/suggest.h"
-#include "tools/regfast/cluster/findings.h"
 #include "tools/regfast/print/gossip_port.h"
+#include "tools/regfast/print/sentence.h"
 
 enum {
     GROUPS_NAMED_MAX = 5, /* a longer list does not help */

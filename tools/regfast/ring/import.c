@@ -14,7 +14,8 @@
 #include "core/base/text.h"
 #include "core/encoding/address.h"
 #include "core/os/text_file.h"
-#include "tools/regfast/cluster/findings.h"
+#include "tools/regfast/print/sentence.h"
+#include "tools/regfast/program.h"
 #include "tools/regfast/ring/servers.h"
 
 enum {

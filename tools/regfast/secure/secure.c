@@ -14,7 +14,7 @@
 #include "core/encoding/base64.h"
 #include "core/os/text_file.h"
 #include "core/security/tokens.h"
-#include "tools/regfast/cluster/findings.h"
+#include "tools/regfast/print/sentence.h"
 #include "tools/regfast/program.h"
 #include "tools/regfast/secure/directory.h"
 
