@@ -3,6 +3,7 @@
 package certs
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
@@ -68,4 +69,16 @@ func TestOnlyValidFilesReplaceThePreviousOnes(t *testing.T) {
 			t.Error("the expiry is not reported")
 		}
 	})
+}
+
+func TestFilesMayHaveAByteOrderMark(t *testing.T) {
+	t.Chdir(t.TempDir())
+	_, text := newPair("rooms", time.Hour)
+	key := text[bytes.Index(text, []byte("-----BEGIN PRIVATE")):]
+	rt.Check(os.WriteFile("cert", slices.Concat([]byte("\ufeff"), bytes.TrimSuffix(text, key)), 0o600))
+	rt.Check(os.WriteFile("key", slices.Concat([]byte("\ufeff"), key), 0o600))
+	store := Store{CertFile: "cert", KeyFile: "key", CAFile: "cert", Group: "rooms", IsMember: true}
+	if err := store.Load(); err != nil {
+		t.Error(err)
+	}
 }

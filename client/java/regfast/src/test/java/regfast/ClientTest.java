@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 package regfast;
 
+import static java.nio.charset.StandardCharsets.UTF_16;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -55,6 +56,18 @@ class ClientTest {
         Path token = Path.of("rft_secret");
         String message = refused("a path", () -> Client.builder("a").tokenFile(token).build());
         assertFalse(message.contains("secret"));
+    }
+
+    @Test
+    void anUnusableFileIsNamedWithTheCause(@TempDir Path directory) throws IOException {
+        Path utf16 = Files.writeString(directory.resolve("utf16"), "rft_a", UTF_16);
+        refused("utf16': not UTF-8 text", () -> Client.builder("a").tokenFile(utf16).build());
+        refused("utf16': not UTF-8 text", () -> Client.builder("a").caFile(utf16).build());
+        Path endless = Path.of("/dev/zero");
+        refused("limit of 1 MiB", () -> Client.builder("a").tokenFile(endless).build());
+        refused("limit of 1 MiB", () -> Client.builder("a").caFile(endless).build());
+        refused("begins with 'Bearer '", () -> Client.builder("a").token("Bearer rft_a").build());
+        refused("has quotes", () -> Client.builder("a").token("'rft_a'").build());
     }
 
     @Test

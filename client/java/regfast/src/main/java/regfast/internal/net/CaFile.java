@@ -18,7 +18,7 @@ import regfast.internal.TextFile;
 /** Reads a file of CA certificates, in PEM or DER format. */
 final class CaFile {
     private static final byte DER_SEQUENCE = 0x30;
-    private static final Pattern BEGIN = Pattern.compile("(?m)^(?!#).*BEGIN CERTIFICATE-");
+    private static final Pattern BEGIN = Pattern.compile("BEGIN CERTIFICATE-");
     private static final Pattern END = Pattern.compile("-----END .*-----");
 
     private CaFile() {}
@@ -41,10 +41,11 @@ final class CaFile {
         }
     }
 
-    /** The JDK silently skips a block that does not begin a line, and an incomplete last one. */
-    private static KeyStore parsePem(String text) throws GeneralSecurityException, IOException {
+    /** The JDK silently skips a block whose first line is damaged, and an incomplete last one. */
+    private static KeyStore parsePem(String file) throws GeneralSecurityException, IOException {
         // Files that were joined with cat keep their byte order marks.
-        KeyStore store = parse(text.replace(TextFile.BYTE_ORDER_MARK, "").getBytes(UTF_8));
+        String text = file.replace(TextFile.BYTE_ORDER_MARK, "").replaceAll("(?m)^#.*", "");
+        KeyStore store = parse(text.getBytes(UTF_8));
         boolean isCut = !END.matcher(text).find(Math.max(text.lastIndexOf("-----BEGIN"), 0));
         if (isCut || store.size() < BEGIN.matcher(text).results().count()) {
             throw new CertificateException("a certificate is incomplete or misplaced");
