@@ -16,7 +16,6 @@ _threads: set[int] = set()  # those that are in the callback
 _last_line, _last_at = b"", 0.0
 
 
-@_library.LogLine
 def _log(line: bytes) -> None:
     global _last_line, _last_at
     _threads.add(threading.get_ident())
@@ -36,10 +35,11 @@ def is_in_callback() -> bool:
 @atexit.register
 def _end() -> None:
     """The library's threads must not be in an interpreter that is shutting down."""
-    lib.regfast_set_log(_library.LogLine())
+    lib.regfast_set_log(_library.LogLine(0))
     deadline = time.monotonic() + EXIT_TIMEOUT_S
     while _threads and time.monotonic() < deadline:
         time.sleep(0.01)
 
 
-lib.regfast_set_log(_log)
+_callback = _library.LogLine(_log)  # The library keeps only its address.
+lib.regfast_set_log(_callback)
