@@ -29,7 +29,7 @@ type credentials struct {
 	log                           *slog.Logger
 
 	mu                        sync.Mutex
-	roots                     *x509.CertPool
+	cas                       textfile.CAs
 	token                     string
 	caReloader, tokenReloader textfile.Reloader
 }
@@ -85,11 +85,9 @@ func (c *credentials) readCAs() error {
 	if c.caFile == "" || c.caFile == systemCAs {
 		return nil
 	}
-	roots, err := textfile.ReadCAs(c.caFile)
-	if err != nil {
+	if err := c.cas.Read(c.caFile); err != nil {
 		return fmt.Errorf("CA file: %w", err)
 	}
-	c.roots = roots
 	return nil
 }
 
@@ -126,7 +124,7 @@ func (c *credentials) currentCAs() *x509.CertPool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.caReloader.Reload(c.log, "CA file", c.caFile, c.readCAs)
-	return c.roots
+	return c.cas.Pool
 }
 
 // poll reads the files again until ctx ends. It returns at once if there are none.

@@ -14,23 +14,15 @@ enum { FILE_SIZE_MAX = 4 << 20 };
 
 static char no_passphrase[] = ""; /* without one, OpenSSL may prompt on the terminal */
 
-/*
- * OpenSSL silently skips a certificate whose first line has anything before BEGIN. So this drops
- * the byte order marks of files that were joined with cat, and returns how many it must find.
- */
-static int copy_lines(struct rf_slice pem, BIO *output)
+/* Those that are not commented out. OpenSSL silently skips one that has anything before BEGIN. */
+static int count_certificates(struct rf_slice pem)
 {
-    static const char mark[] = "\xef\xbb\xbf";
     static const char begin[] = "BEGIN CERTIFICATE-";
     int count = 0;
     while (pem.size > 0) {
-        if (pem.size > strlen(mark) && memcmp(pem.data, mark, strlen(mark)) == 0) {
-            pem = rf_slice_after(pem, strlen(mark));
-        }
         const uint8_t *end = memchr(pem.data, '\n', pem.size);
         const size_t size = end != NULL ? (size_t)(end + 1 - pem.data) : pem.size;
         count += pem.data[0] != '#' && memmem(pem.data, size, begin, strlen(begin)) != NULL;
-        (void)BIO_write(output, pem.data, (int)size); /* after a failure, fewer are found */
         pem = rf_slice_after(pem, size);
     }
     return count;
@@ -38,8 +30,8 @@ static int copy_lines(struct rf_slice pem, BIO *output)
 
 rf_certificates *rf_pem_certificates(struct rf_slice pem, struct rf_error *err)
 {
-    BIO *input = BIO_new(BIO_s_mem());
-    const int count = input != NULL ? copy_lines(pem, input) : 0;
+    BIO *input = BIO_new_mem_buf(pem.data, (int)pem.size);
+    const int count = count_certificates(pem);
     rf_certificates *list = sk_X509_new_null();
     X509 *next;
     do {

@@ -15,8 +15,8 @@
 
 enum { PRINT_TIMEOUT_MS = 500, LINE_SIZE = 1024 };
 
-static struct cli_console
-    open_console; /* a copy, since the library's threads may outlive a command */
+/* A copy, because the library's threads may outlive a command. */
+static struct cli_console open_console;
 
 static void log_library_line(const char *line)
 {

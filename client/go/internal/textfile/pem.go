@@ -18,6 +18,10 @@ func ReadPEM(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	return checkPEM(path, text)
+}
+
+func checkPEM(path string, text []byte) ([]byte, error) {
 	// Files that were joined with cat keep their byte order marks, and RFC 7468 allows CR as a line end.
 	text = []byte(strings.NewReplacer(byteOrderMark, "", "\r\n", "\n", "\r", "\n").Replace(string(text)))
 	intact := 0
@@ -45,15 +49,26 @@ func countCertificates(text []byte) int {
 	return max(begins, ends)
 }
 
-// ReadCAs returns the certificates of a PEM file.
-func ReadCAs(path string) (*x509.CertPool, error) {
-	text, err := ReadPEM(path)
+// CAs are the certificates of a PEM file that may be replaced.
+type CAs struct {
+	Pool *x509.CertPool // nil until Read has succeeded
+	text []byte
+}
+
+// Read keeps the previous certificates if it fails. It parses only a changed file, because a bundle takes milliseconds.
+func (c *CAs) Read(path string) error {
+	text, err := Read(path)
+	if err != nil || c.Pool != nil && bytes.Equal(text, c.text) {
+		return err
+	}
+	blocks, err := checkPEM(path, text)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("%s: expected certificates in PEM format", path)
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(blocks) {
+		return fmt.Errorf("%s: expected certificates in PEM format", path)
 	}
-	return roots, nil
+	c.Pool, c.text = pool, text
+	return nil
 }

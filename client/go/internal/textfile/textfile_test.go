@@ -53,7 +53,13 @@ func newCA(t *testing.T) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 }
 
-func TestReadCAsDropsNoCertificate(t *testing.T) {
+func readCAs(path string) (*x509.CertPool, error) {
+	var cas CAs
+	err := cas.Read(path)
+	return cas.Pool, err
+}
+
+func TestCAsDropNoCertificate(t *testing.T) {
 	a, b := newCA(t), newCA(t)
 	want := x509.NewCertPool()
 	want.AppendCertsFromPEM([]byte(a + b))
@@ -64,7 +70,7 @@ func TestReadCAsDropsNoCertificate(t *testing.T) {
 		"CR":        strings.ReplaceAll(a+b, "\n", "\r"),
 		"CRLF":      strings.ReplaceAll("# a\n"+a+"# b\n"+b, "\n", "\r\n"),
 	} {
-		if got, err := ReadCAs(save(t, text)); err != nil || !got.Equal(want) {
+		if got, err := readCAs(save(t, text)); err != nil || !got.Equal(want) {
 			t.Errorf("%s: a certificate is missing: %v", name, err)
 		}
 	}
@@ -74,7 +80,7 @@ func TestReadCAsDropsNoCertificate(t *testing.T) {
 		"no line end":  strings.TrimSpace(a) + b,
 		"missing line": a + strings.Join(slices.Delete(strings.Split(b, "\n"), 2, 3), "\n"),
 	} {
-		if _, err := ReadCAs(save(t, text)); err == nil || !strings.Contains(err.Error(), "of 2 certificates") {
+		if _, err := readCAs(save(t, text)); err == nil || !strings.Contains(err.Error(), "of 2 certificates") {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}

@@ -34,7 +34,7 @@ type Store struct {
 
 	mu         sync.Mutex
 	pair       *tls.Certificate
-	roots      *x509.CertPool
+	cas        textfile.CAs
 	readAt     time.Time
 	caReloader textfile.Reloader
 }
@@ -60,25 +60,23 @@ func (s *Store) current() (*tls.Certificate, *x509.CertPool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Since(s.readAt) < reloadInterval {
-		return s.pair, s.roots
+		return s.pair, s.cas.Pool
 	}
 	s.readAt = time.Now()
 	s.caReloader.Reload(slog.Default(), "file of -member-ca", s.CAFile, s.readRoots)
 	if err := s.readPair(); err != nil {
 		telemetry.WarnRarely("the previous certificate stays in use", "error", err)
 	}
-	return s.pair, s.roots
+	return s.pair, s.cas.Pool
 }
 
 func (s *Store) readRoots() error {
 	if s.CAFile == "" {
 		return nil
 	}
-	roots, err := textfile.ReadCAs(s.CAFile)
-	if err != nil {
+	if err := s.cas.Read(s.CAFile); err != nil {
 		return fmt.Errorf("-member-ca: %w", err)
 	}
-	s.roots = roots
 	return nil
 }
 
@@ -98,7 +96,7 @@ func (s *Store) readPair() error {
 	if err != nil {
 		return fmt.Errorf("-tls-cert %s and -tls-key %s: %w", s.CertFile, s.KeyFile, err)
 	}
-	if err := s.checkPair(&pair, s.roots); err != nil {
+	if err := s.checkPair(&pair, s.cas.Pool); err != nil {
 		return err
 	}
 	s.pair = &pair

@@ -14,11 +14,6 @@ public final class TextFile {
 
     private TextFile() {}
 
-    /** Returns a text file of at most 1 MiB, without a leading byte order mark. */
-    public static String read(String path) throws IOException {
-        return textOf(readBytes(path));
-    }
-
     /** Returns a file of at most 1 MiB unchanged. */
     public static byte[] readBytes(String path) throws IOException {
         // Unlike a channel, this stream does not fail if the thread is interrupted.
@@ -31,7 +26,7 @@ public final class TextFile {
         }
     }
 
-    /** Is the second half of {@link #read}, for a file that might have been binary. */
+    /** Returns the text of a file's bytes, without a leading byte order mark. */
     public static String textOf(byte[] data) throws IOException {
         String text = new String(data, UTF_8);
         if (text.contains("\0")) {

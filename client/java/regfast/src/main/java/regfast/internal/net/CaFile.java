@@ -23,8 +23,7 @@ final class CaFile {
 
     private CaFile() {}
 
-    static TrustManager[] read(String path) throws IOException {
-        byte[] data = TextFile.readBytes(path);
+    static TrustManager[] trustManagers(byte[] data) throws IOException {
         try {
             KeyStore store =
                     data.length > 0 && data[0] == DER_SEQUENCE

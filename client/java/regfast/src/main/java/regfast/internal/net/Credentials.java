@@ -66,13 +66,13 @@ public final class Credentials {
         this.cas =
                 !usesTls() || caFile.equals(SYSTEM_CAS)
                         ? Optional.empty()
-                        : Optional.of(new ReloadedFile<>("CA file", caFile, CaFile::read));
+                        : Optional.of(new ReloadedFile<>("CA file", caFile, CaFile::trustManagers));
         this.fileToken =
                 tokenFile.isEmpty()
                         ? Optional.empty()
                         : Optional.of(
                                 new ReloadedFile<>(
-                                        "token file", tokenFile, Credentials::readToken));
+                                        "token file", tokenFile, Credentials::parseToken));
         try {
             this.givenToken = token.isEmpty() ? token : checkToken(token);
             if (usesTls()) {
@@ -92,8 +92,8 @@ public final class Credentials {
         return fileToken.map(ReloadedFile::reload).orElse(givenToken);
     }
 
-    private static String readToken(String path) throws IOException {
-        return checkToken(TextFile.read(path).strip());
+    private static String parseToken(byte[] data) throws IOException {
+        return checkToken(TextFile.textOf(data).strip());
     }
 
     private static String checkToken(String text) throws IOException {

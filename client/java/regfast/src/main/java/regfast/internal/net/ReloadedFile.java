@@ -7,32 +7,36 @@ import static regfast.internal.Threads.LOG;
 
 import java.io.File;
 import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.util.concurrent.atomic.AtomicReference;
+import regfast.internal.TextFile;
 
 /** The last usable contents of a file that may be replaced. It logs when the file is unusable. */
 final class ReloadedFile<T> {
-    interface Reader<T> {
-        T read(String path) throws IOException;
+    interface Parser<T> {
+        T parse(byte[] data) throws IOException;
     }
+
+    private record Version<T>(ByteBuffer data, T contents) {}
 
     private final String name;
     private final String path;
-    private final Reader<T> reader;
+    private final Parser<T> parser;
 
     /** A second read of a pipe would find nothing, or block. */
     private final boolean isRegular;
 
     private final AtomicReference<String> problem = new AtomicReference<>("");
-    private volatile T contents;
+    private volatile Version<T> last;
 
     /** Throws IllegalArgumentException if the file is unusable. The name says what it is for. */
-    ReloadedFile(String name, String path, Reader<T> reader) {
+    ReloadedFile(String name, String path, Parser<T> parser) {
         this.name = name;
         this.path = path;
-        this.reader = reader;
+        this.parser = parser;
         this.isRegular = new File(path).isFile();
         try {
-            contents = reader.read(path);
+            read();
         } catch (IOException e) {
             throw new IllegalArgumentException(describe(e), e);
         }
@@ -42,7 +46,7 @@ final class ReloadedFile<T> {
     T reload() {
         try {
             if (isRegular) {
-                contents = reader.read(path);
+                read();
             }
             if (!problem.getAndSet("").isEmpty()) {
                 LOG.log(INFO, "the " + name + " is usable again");
@@ -53,7 +57,15 @@ final class ReloadedFile<T> {
                 LOG.log(WARNING, text);
             }
         }
-        return contents;
+        return last.contents();
+    }
+
+    /** Parses only a changed file, because a bundle of CAs takes milliseconds. */
+    private void read() throws IOException {
+        byte[] data = TextFile.readBytes(path);
+        if (last == null || !last.data().equals(ByteBuffer.wrap(data))) {
+            last = new Version<>(ByteBuffer.wrap(data), parser.parse(data));
+        }
     }
 
     /** Returns why the old contents are still in use, or an empty string. */
