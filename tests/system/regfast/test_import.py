@@ -157,6 +157,7 @@ class TestLists(Case):
             ),
             ("a space; write each as", ["a:80 b:80", "a:80=1 b:80=2", "a:80@x b:80", "a:80 weight=2"]),
             ("with commas", ["a:80;b:80", "a:80@app1;", '"a:80,b:80"', "a:80,\u00a0b:80", "a:80\uff0cb:80"]),
+            ("with commas", ["'a:80','b:80'", "[a:80,b:80]", "\u201ca:80\u201d", "\ufeffa:80,b:80", "a:80\u3000b:80"]),
             ("several addresses", ["127.0.0.1:80@localhost,[::1]:80@localhost"]),
         ],
     )
@@ -165,6 +166,17 @@ class TestLists(Case):
             for command in "match", "import":
                 run = self.regfast(command, "-placement", "ketama", "-servers", servers, "-", text="key")
                 assert (run.returncode, run.stdout) == (2, "") and cause in run.stderr, servers
+
+    @pytest.mark.parametrize("tag", ["{}", "::", "$$"])
+    def test_the_keys_of_the_guide_reveal_a_wrong_weight(self, tag):
+        """FNV gives short numbers neighboring positions, which few points of the ring separate."""
+        [form] = set(re.findall(r"et (import:\S*%d\S*probe)", GUIDE))
+        keys = [form % number for number in range(1, 2001)]
+        for net in range(10):
+            servers = ",".join(f"10.0.{net}.{11 + i}:6379=%d" for i in range(3))
+            log = self.sample(f"ketama:fnv1a_64:tag={tag}", servers % (1, 2, 1), keys)
+            self.measure(servers % (1, 2, 1), log, "-hash-tag", tag)
+            self.measure(servers % (1, 3, 1), log, "-hash-tag", tag, code=1)
 
     def test_names_with_several_colons_stay_valid(self):
         for placement, servers in [

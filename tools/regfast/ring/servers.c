@@ -86,11 +86,20 @@ static bool has_weight_after_colon(enum rf_placement placement, const char *entr
 /* Refuses text from a proxy's configuration, which would become a name and give other owners. */
 static int check_entry(enum rf_placement placement, const char *entry, struct rf_error *err)
 {
-    static const char *const separators[] = {" ", "\t", "\n", ";", "\"", "\u00a0", "\uff0c"};
+    static const char *const separators[] = {" ",      "\t",     "\n",     ";",      "\"",
+                                             "\u00a0", "\u3000", "\uff0c", "\u2018", "\u201c"};
     if (has_weight_after_colon(placement, entry)) {
         return rf_error_set(err, -EINVAL,
                             "server %s has its weight after a colon; write twemproxy's "
                             "HOST:PORT:WEIGHT NAME as HOST:PORT=WEIGHT@NAME",
+                            RF_QUOTED(entry));
+    }
+    const bool is_bracketed =
+        entry[0] == '[' && rf_ip_parse(entry + 1, strcspn(entry + 1, "]%"), (uint32_t[4]){0}) == 0;
+    if (entry[0] == '\'' || is_bracketed || rf_text_is_padded(entry)) {
+        return rf_error_set(err, -EINVAL,
+                            "server %s has a quote, a bracket or an invisible character at one "
+                            "end; write only the servers, with commas between them",
                             RF_QUOTED(entry));
     }
     for (size_t i = 0; i < sizeof(separators) / sizeof(separators[0]); i++) {
