@@ -205,11 +205,12 @@ def test_a_key_in_the_files_of_both_releases_needs_a_choice(group):
     "name, damage, problem, kept",
     [
         ("1.unfinished", lambda data: data[:-9], "is unfinished", "ab"),
+        ("1.unfinished", lambda data: bytes(9) + data[9:], "is unfinished", "bc"),
         ("1.jsonl", lambda data: data[:-9], "is damaged", "ab"),
         ("1.jsonl", lambda data: bytes(9) + data[9:], "is damaged", "bc"),
         ("1.jsonl", lambda data: data.replace(b'"b", "value": "', b'"b", "value": "?'), "is damaged", "ac"),
     ],
-    ids=["unfinished", "cut", "start", "value"],
+    ids=["unfinished", "unfinished-start", "cut", "start", "value"],
 )
 def test_a_damaged_line_blocks_the_start_and_costs_no_other(group, name, damage, problem, kept):
     file = write_lines(group, f"saved/{name}", dict.fromkeys("abc", OLD))

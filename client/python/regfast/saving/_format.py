@@ -91,8 +91,8 @@ def read_blocks(file: Path) -> Iterator[Block | None]:
     with file.open("rb") as source:
         start = source.read(len(MAGIC))
         if start != MAGIC:
-            # An unfinished file has another suffix, and a damaged one may have another start.
-            if start.startswith(LINE_START) or file.suffix == ".jsonl":
+            # An unfinished file of either format has the same suffix, and its start may be damaged.
+            if start.startswith(LINE_START) or file.suffix == ".jsonl" or (file.suffix != ".map" and has_line(file)):
                 source.seek(0)
                 yield from map(parse_line, source)
                 return
@@ -124,6 +124,11 @@ def parse_block(kind: int, count: int, body: bytes) -> Block | None:
         return None
     fields = [body[begin:end] for begin, end in pairwise(offsets)]
     return Block(fields[::2], fields[1::2], kind == IN_DOUBT)
+
+
+def has_line(file: Path) -> bool:
+    with file.open("rb") as source:
+        return any(parse_line(line) for line in source if line.startswith(LINE_START))
 
 
 def parse_line(line: bytes) -> Block | None:
