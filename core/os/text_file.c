@@ -28,15 +28,15 @@ static int accept_text(char *text, size_t *size, struct rf_error *err)
         if (strncmp(line, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0) {
             line += strlen(BYTE_ORDER_MARK);
         }
-        end = line + strcspn(line, "\r\n");
-        end += strspn(end, "\r");
-        if (*end == '\n') {
-            end++;
-        } else if (*end != '\0') {
-            return rf_error_set(err, -EILSEQ,
-                                "a line ends with a carriage return (CR) alone. Save the file with "
-                                "LF or CRLF line ends");
+        for (end = line; *(end += strcspn(end, "\r\n")) == '\r'; end++) {
+            /* White space follows a CR where sed has appended words to a line. */
+            if (strchr(" \t\r\n", end[1]) == NULL) {
+                return rf_error_set(err, -EILSEQ,
+                                    "a line ends with a carriage return (CR) alone. Save the file "
+                                    "with LF or CRLF line ends");
+            }
         }
+        end += *end == '\n';
         memmove(kept, line, (size_t)(end - line));
         kept += end - line;
     }

@@ -130,9 +130,16 @@ static int add_setting(struct reader *reader, const struct rf_option *option, co
                             option->name);
     }
     sources->settings.line = (int)reader->lines.number;
-    const int code = check_plain(option, option->name, value, err);
-    return code < 0 ? code
-                    : rf_options_assign(sources->options, option, value, &sources->settings, err);
+    struct rf_error doubt;
+    const int code = check_plain(option, option->name, value, &doubt);
+    if (value[0] == '"' || value[0] == '\'') {
+        return rf_error_set(err, code, "%s", doubt.text);
+    }
+    if (code < 0) { /* only a warning, because a stored file must keep its meaning */
+        (void)rf_error_set(&sources->doubt, code, "%s:%zu: %s", sources->path, reader->lines.number,
+                           doubt.text);
+    }
+    return rf_options_assign(sources->options, option, value, &sources->settings, err);
 }
 
 static int on_setting(void *context, const char *section, const char *name, const char *value)

@@ -29,6 +29,7 @@ struct rf_config_sources {
     struct rf_options_given variables;
     struct rf_options_given settings; /* from the file */
     const char *path;                 /* of the file; NULL if none was read */
+    struct rf_error doubt; /* a value of the file that looks like another one; code 0: none */
 };
 
 /*

@@ -307,6 +307,10 @@ static void log_started(const struct rf_registry *registry)
     if (rf_config_sources_find_typo(&config->sources, &hint)) {
         rf_log(&registry->log, RF_LOG_WARN, "unknown_variable text=\"%s\"", hint.text);
     }
+    if (config->sources.doubt.code < 0) {
+        rf_log(&registry->log, RF_LOG_WARN, "doubtful_value text=\"%s\"",
+               config->sources.doubt.text);
+    }
     if (config->server.cpu_quota != 0) {
         rf_log(&registry->log, RF_LOG_INFO, "cpu_quota cpus=%u busy_poll=%s",
                config->server.cpu_quota, config->busy_poll);
@@ -574,6 +578,9 @@ static int examine_config(const struct rf_registry_config *config)
     struct rf_error err = {0};
     if (rf_config_sources_find_typo(&config->sources, &err)) {
         fprintf(stderr, "registry: %s\n", err.text);
+    }
+    if (config->sources.doubt.code < 0) {
+        fprintf(stderr, "registry: %s\n", config->sources.doubt.text);
     }
     if (config->check_config &&
         (rf_registry_config_check_start(config, &err) < 0 || check_tls_files(config, &err) < 0)) {

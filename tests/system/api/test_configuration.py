@@ -105,8 +105,6 @@ class TestReading:
             "version = true": "remove the line",
             "label = a\0b": "not UTF-8 text",
             "# old\rlabel = a": "LF or CRLF",
-            "label = \u201ca\u201d": "without quotes",
-            "label = a\u00a0": "an invisible character",
             "label\u00a0= a": "a no-break space",
             "registries = " + "a," * 40000: "several lines",
             "keyring-file = missing": "create it",
@@ -117,10 +115,18 @@ class TestReading:
         assert "cannot read missing: No such file" in self.refusal("", "-config", "missing")
         assert "cannot read .: Is a directory" in self.refusal("", "-config", ".")
 
+    def test_a_value_of_the_file_that_looks_like_another_keeps_its_bytes_and_is_reported(self):
+        for value, words in ("\u201ca\u201d", "without quotes"), ("a\u00a0", "an invisible character"):
+            done = self.registry(f"id = a\r # appended\nlabel = {value}\n", "-print-config")
+            assert done.returncode == 0 and f"label = {value} " in done.stdout
+            assert re.search(f"r.conf:2: label: .*{words}", done.stderr)
+        self.cluster.registry("-config", self.file).wait_for("doubtful_value .*r.conf:2: label: ")
+
     def test_a_variable_as_an_env_file_leaves_it_is_refused(self):
         for name, value, words in (
             ("REGISTRIES", '"a,b,c"', "without quotes"),
             ("LABEL", "'a'", "without quotes"),
+            ("LABEL", "\u201ca\u201d", "without quotes"),
             ("LABEL", "a ", "'a ' begins or ends with a space"),
             ("LABEL", "a\r", r"'a\x0d'"),
             ("REGISTRIES", "a;b", "with commas"),

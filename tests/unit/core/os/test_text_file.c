@@ -82,6 +82,7 @@ static void other_bytes_stay(void **state)
     (void)state;
     assert_string_equal(read_lines(rf_slice_text("\351" BOM "\t\n")), "[\351" BOM "\t]");
     assert_string_equal(read_whole(rf_slice_text("\351" BOM "\t\n")), "\351" BOM "\t\n");
+    assert_string_equal(read_whole(rf_slice_text("a\r b\n")), "a\r b\n");
 }
 
 #define NOT_UTF8 "not UTF-8 text: it contains a NUL byte, as UTF-16 does. Save it as UTF-8"
