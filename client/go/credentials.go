@@ -30,7 +30,7 @@ type credentials struct {
 
 	mu                        sync.Mutex
 	cas                       textfile.CAs
-	token                     string
+	token, refusedToken       string
 	caReloader, tokenReloader textfile.Reloader
 }
 
@@ -108,7 +108,17 @@ func (c *credentials) readToken() error {
 		return fmt.Errorf("token file: %s: %w", c.tokenFile, err)
 	}
 	c.token = token
+	if token == c.refusedToken {
+		return fmt.Errorf("token file: %s: a registry has refused its new token", c.tokenFile)
+	}
 	return nil
+}
+
+// setRefusedToken makes the file count as unusable while it has this token.
+func (c *credentials) setRefusedToken(token string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.refusedToken = token
 }
 
 // currentToken reads the token file again, and returns the token or "".

@@ -303,13 +303,19 @@ func (r *Registration) awaitChange(old fields, deadline time.Time, connection co
 func (r *Registration) refreshToken() {
 	cn := r.holder
 	token := r.client.credentials.currentToken()
-	if !cn.isOpen() || cn.acceptedToken == token {
+	if !cn.isOpen() {
+		return
+	}
+	if cn.acceptedToken == token {
+		r.client.credentials.setRefusedToken("")
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, min(r.service.TTL/6, time.Second))
 	defer cancel()
-	err := cn.authenticate(ctx, token)
-	if isRefusal(err) {
+	if err := cn.authenticate(ctx, token); err == nil {
+		r.client.credentials.setRefusedToken("")
+	} else if isRefusal(err) {
+		r.client.credentials.setRefusedToken(token)
 		// If the previous token is refused too, the next write reports that.
 		_ = cn.authenticate(ctx, cn.acceptedToken)
 	}

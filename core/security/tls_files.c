@@ -10,7 +10,7 @@
 #include "core/base/clock.h"
 #include "core/os/text_file.h"
 
-enum { FILE_SIZE_MAX = 4 << 20 };
+enum { FILE_SIZE_MAX = 4 << 20 }; /* a bundle of all public CAs has 220 KB */
 
 static char no_passphrase[] = ""; /* without one, OpenSSL may prompt on the terminal */
 
@@ -22,10 +22,20 @@ static int count_certificates(struct rf_slice pem)
     while (pem.size > 0) {
         const uint8_t *end = memchr(pem.data, '\n', pem.size);
         const size_t size = end != NULL ? (size_t)(end + 1 - pem.data) : pem.size;
-        count += pem.data[0] != '#' && memmem(pem.data, size, begin, strlen(begin)) != NULL;
+        count += memmem(pem.data, size, begin, strlen(begin)) != NULL &&
+                 memchr(pem.data, '#', size) == NULL;
         pem = rf_slice_after(pem, size);
     }
     return count;
+}
+
+int rf_pem_file_read(const char *path, struct rf_slice *ret_pem, struct rf_error *err)
+{
+    struct rf_error cause;
+    const int code = rf_text_file_read(path, FILE_SIZE_MAX, ret_pem, &cause);
+    return code == 0 ? 0
+                     : rf_error_set(err, code, "%s%s", cause.text,
+                                    code == -EILSEQ ? ", in the format PEM and not DER" : "");
 }
 
 rf_certificates *rf_pem_certificates(struct rf_slice pem, struct rf_error *err)
@@ -186,8 +196,7 @@ static bool read_files(const struct rf_tls_files *files, struct rf_slice *conten
     bool is_new = false;
     for (int i = 0; i < RF_TLS_FILES_COUNT; i++) {
         struct rf_slice text = {0};
-        if (files->paths[i] != NULL &&
-            rf_text_file_read(files->paths[i], FILE_SIZE_MAX, &text, err) < 0) {
+        if (files->paths[i] != NULL && rf_pem_file_read(files->paths[i], &text, err) < 0) {
             (void)rf_error_prefix(err, err->code, "'%s'", files->paths[i]);
         }
         is_new |= !rf_slice_equal(text, contents[i]);

@@ -16,6 +16,9 @@
 
 typedef STACK_OF(X509) rf_certificates;
 
+/* Reads a file of certificates or a key, of at most 4 MiB, as rf_text_file_read does. */
+RF_NODISCARD int rf_pem_file_read(const char *path, struct rf_slice *ret_pem, struct rf_error *err);
+
 /* Parse one or more certificates, and the private key of `certificate`. The caller frees the result
  * with sk_X509_pop_free or EVP_PKEY_free. NULL: `err` has -EINVAL. */
 rf_certificates *rf_pem_certificates(struct rf_slice pem, struct rf_error *err);

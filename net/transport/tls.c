@@ -18,7 +18,6 @@
 #include "core/security/tls_groups.h"
 
 enum {
-    FILE_SIZE_MAX = 1 << 20,
     OVERDUE_S_MAX = 30 * 24 * 3600,
     RECORD_OVERHEAD = SSL3_RT_HEADER_LENGTH + 1 + EVP_GCM_TLS_TAG_LEN, /* 1: the content type */
 };
@@ -159,7 +158,7 @@ static int use_file(struct rf_tls_context *context, const char *option, const ch
                     struct rf_error *err)
 {
     struct rf_slice contents;
-    int code = rf_text_file_read(path, FILE_SIZE_MAX, &contents, err);
+    int code = rf_pem_file_read(path, &contents, err);
     if (code == 0) {
         code = use(context, contents, err);
         rf_text_file_free(contents);

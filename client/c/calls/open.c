@@ -5,6 +5,7 @@
 
 #include "client/c/calls/match.h"
 #include "client/c/calls/open.h"
+#include "client/c/connection/log.h"
 #include "client/c/connection/watches.h"
 #include "core/base/cancellation.h"
 #include "core/base/clock.h"
@@ -184,7 +185,7 @@ void regfast_close(struct regfast_client *client)
 
 void regfast_set_log(void (*log)(const char *line))
 {
-    rf_credentials_set_log(log);
+    rf_application_log_set(log);
 }
 
 const char *regfast_last_registry(const struct regfast_client *client)

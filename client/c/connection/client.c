@@ -213,13 +213,11 @@ static void *run(void *context)
         rf_client_receive(client);
         start_queued_calls(client);
         rf_client_step(client);
-        char line[RF_CREDENTIALS_LINE_SIZE];
-        const uint64_t poll_ns = rf_credentials_poll(&client->credentials, rf_clock_ns(), line);
+        const uint64_t poll_ns = rf_credentials_poll(&client->credentials, rf_clock_ns());
         rf_fork_unblock();
         const uint64_t wake_ns = rf_earlier(next_wakeup_ns(client), poll_ns);
         client->wake_ns = wake_ns;
         rf_client_leave(client);
-        rf_credentials_log(line);
         if (rf_call_queue_prepare_sleep(&client->queue)) {
             rf_link_sleep(&client->link, rf_timeout_ms(wake_ns, rf_clock_ns()));
         }

@@ -3,27 +3,25 @@
 
 #include <errno.h>
 #include <openssl/ssl.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "client/c/connection/log.h"
 #include "client/c/connection/tls.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/os/text_file.h"
 #include "core/security/secure_dir.h"
+#include "core/security/tls_files.h"
 
 #define CA_VARIABLE "REGFAST_CA"
 #define SERVER_NAME_VARIABLE "REGFAST_SERVER_NAME"
 #define TOKEN_FILE_VARIABLE "REGFAST_TOKEN_FILE"
 #define SYSTEM_CAS "system"
 
-enum { CA_FILE_SIZE_MAX = 4 * 1024 * 1024 }; /* a bundle of all public CAs has 220 KB */
 enum { POLL_INTERVAL_MS = 2000 };
-
-static void (*_Atomic application_log)(const char *line);
 
 /* ---- files ---- */
 
@@ -39,7 +37,7 @@ static int name_file(int code, const char *what, const char *path, struct rf_err
 static int read_ca(struct rf_credentials *credentials, struct rf_error *err)
 {
     struct rf_slice pem = {0};
-    int code = rf_text_file_read(credentials->ca_file, CA_FILE_SIZE_MAX, &pem, err);
+    int code = rf_pem_file_read(credentials->ca_file, &pem, err);
     if (code == 0 && !rf_slice_equal(pem, credentials->ca_pem)) {
         SSL_CTX *tls;
         code = rf_tls_client_context_new(pem, &tls, err);
@@ -69,6 +67,11 @@ static void read_files(struct rf_credentials *credentials, char *ret_token)
     ca->code = credentials->ca_file != NULL ? read_ca(credentials, ca) : 0;
     token->code =
         credentials->token_file != NULL ? read_token(credentials->token_file, ret_token, token) : 0;
+    if (credentials->token_file != NULL && token->code == 0 &&
+        strcmp(ret_token, credentials->refused_token) == 0) {
+        (void)name_file(rf_error_set(token, RF_EAUTH, "a registry has refused its new token"),
+                        "token file", credentials->token_file, token);
+    }
 }
 
 void rf_credentials_refresh(struct rf_credentials *credentials)
@@ -76,27 +79,22 @@ void rf_credentials_refresh(struct rf_credentials *credentials)
     read_files(credentials, credentials->token);
 }
 
-/* Returns whether the log lacks the file's state, and then writes the line. */
-static bool take_news(struct rf_credentials_file *file, const char *what, char *ret_line)
+/* Logs the file's state if it has changed. */
+static void report(struct rf_credentials_file *file, const char *what)
 {
-    const bool is_usable = file->error.code == 0;
-    if (file->error.code == file->reported.code &&
-        (is_usable || strcmp(file->error.text, file->reported.text) == 0)) {
-        return false;
+    if (file->error.code == 0 && file->reported.code < 0) {
+        rf_application_log("the %s is usable again", what);
+    } else if (file->error.code < 0 &&
+               (file->reported.code == 0 || strcmp(file->error.text, file->reported.text) != 0)) {
+        rf_application_log("%s; the old contents stay in use", file->error.text);
     }
     file->reported = file->error;
-    (void)snprintf(ret_line, RF_CREDENTIALS_LINE_SIZE,
-                   is_usable ? "the %s is usable again" : "%s; the old contents stay in use",
-                   is_usable ? what : file->error.text);
-    return true;
 }
 
-uint64_t rf_credentials_poll(struct rf_credentials *credentials, uint64_t now_ns,
-                             char ret_line[RF_CREDENTIALS_LINE_SIZE])
+uint64_t rf_credentials_poll(struct rf_credentials *credentials, uint64_t now_ns)
 {
-    ret_line[0] = '\0';
     if ((credentials->ca_file == NULL && credentials->token_file == NULL) ||
-        atomic_load(&application_log) == NULL) {
+        !rf_application_log_is_set()) {
         return UINT64_MAX;
     }
     if (now_ns >= credentials->poll_ns) {
@@ -104,25 +102,16 @@ uint64_t rf_credentials_poll(struct rf_credentials *credentials, uint64_t now_ns
         char token[sizeof(credentials->token)];
         read_files(credentials, token);
         OPENSSL_cleanse(token, sizeof(token));
-        if (!take_news(&credentials->token_state, "token file", ret_line) &&
-            !take_news(&credentials->ca_state, "CA file", ret_line)) {
-            credentials->poll_ns = now_ns + POLL_INTERVAL_MS * RF_MS;
-        }
+        report(&credentials->token_state, "token file");
+        report(&credentials->ca_state, "CA file");
+        credentials->poll_ns = now_ns + POLL_INTERVAL_MS * RF_MS;
     }
     return credentials->poll_ns;
 }
 
-void rf_credentials_set_log(void (*log)(const char *line))
+void rf_credentials_note_answer(struct rf_credentials *credentials, bool is_accepted)
 {
-    atomic_store(&application_log, log);
-}
-
-void rf_credentials_log(const char *line)
-{
-    void (*log)(const char *) = line[0] != '\0' ? atomic_load(&application_log) : NULL;
-    if (log != NULL) {
-        log(line);
-    }
+    strcpy(credentials->refused_token, is_accepted ? "" : credentials->token);
 }
 
 bool rf_credentials_has_new_token(const struct rf_credentials *credentials)
@@ -154,7 +143,8 @@ void rf_credentials_explain(const struct rf_credentials *credentials, struct rf_
     const struct rf_error *cause =
         token->code == 0 || (refusal->code == RF_ETLS && ca->code < 0) ? ca : token;
     if (cause->code < 0) {
-        (void)rf_error_prefix(refusal, refusal->code, "%s; with its old contents", cause->text);
+        (void)rf_error_prefix(refusal, refusal->code, "%s%s", cause->text,
+                              cause->code == RF_EAUTH ? "" : "; with its old contents");
     }
 }
 

@@ -34,8 +34,6 @@ struct rf_credentials_file {
     struct rf_error reported; /* `error`, as the application's log knows it */
 };
 
-enum { RF_CREDENTIALS_LINE_SIZE = RF_ERROR_TEXT_SIZE + 64 };
-
 /* All zero means plaintext without a token. */
 struct rf_credentials {
     SSL_CTX *tls;                           /* NULL: plaintext */
@@ -49,7 +47,8 @@ struct rf_credentials {
     struct rf_slice ca_pem; /* from which `tls` was made */
     struct rf_credentials_file ca_state;
     struct rf_credentials_file token_state;
-    uint64_t poll_ns; /* when rf_credentials_poll next reads the files */
+    char refused_token[RF_TOKEN_SIZE_MAX + 1]; /* "": none */
+    uint64_t poll_ns;                          /* when rf_credentials_poll next reads the files */
 };
 
 /* Whether these options or the environment name a token, even an invalid one. */
@@ -73,19 +72,14 @@ void rf_credentials_copy(struct rf_credentials *copy, const struct rf_credential
  */
 void rf_credentials_refresh(struct rf_credentials *credentials);
 
-/* Sets the function of regfast_set_log. */
-void rf_credentials_set_log(void (*log)(const char *line));
-
 /*
- * Reads the files if that is due, so that an unusable one is reported before a connection needs it.
- * It leaves `token` unchanged. `ret_line` gets a line for rf_credentials_log, or "".
- * Returns when the next poll is due, or UINT64_MAX.
+ * Reads the files if that is due, so that an unusable one is logged before a connection needs it.
+ * It leaves `token` unchanged. Returns when the next poll is due, or UINT64_MAX.
  */
-uint64_t rf_credentials_poll(struct rf_credentials *credentials, uint64_t now_ns,
-                             char ret_line[RF_CREDENTIALS_LINE_SIZE]);
+uint64_t rf_credentials_poll(struct rf_credentials *credentials, uint64_t now_ns);
 
-/* Passes a line to the application, unless it is empty. The caller must hold no lock. */
-void rf_credentials_log(const char *line);
+/* Notes a registry's answer to `token`. A file counts as unusable while it has a refused token. */
+void rf_credentials_note_answer(struct rf_credentials *credentials, bool is_accepted);
 
 /* Whether the next refresh would change the token. Reads its file. */
 bool rf_credentials_has_new_token(const struct rf_credentials *credentials);

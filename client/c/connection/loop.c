@@ -455,12 +455,7 @@ void rf_client_step(struct regfast_client *client)
     rf_client_watches_tidy(client, now_ns);
     rf_client_watches_build(client, now_ns);
     check(client);
-    /* A background thread does this itself, and logs without the lock. */
-    if (client->lock == NULL) {
-        char line[RF_CREDENTIALS_LINE_SIZE];
-        (void)rf_credentials_poll(&client->credentials, now_ns, line);
-        rf_credentials_log(line);
-    }
+    (void)rf_credentials_poll(&client->credentials, now_ns);
 }
 
 void rf_client_process(struct regfast_client *client)

@@ -88,10 +88,11 @@ REGFAST_API void regfast_close(struct regfast_client *client);
 /*
  * Sets the function that learns when a replaced CA file or token file cannot be used, and when it
  * is usable again. It gets one line, without a newline, from each client and each lease that has
- * the file. These then check their files every 2 seconds, or without `background` during calls.
+ * the file. They check their files every 2 seconds, or without `background` during calls. A lease
+ * also reports a new token that a registry refuses.
  * Call it before you open a client or register. NULL, the default, turns the checks off.
- * Threads: The setting applies to the whole process. `log` runs on the library's threads, or within
- * a call on a client without `background`. It must not block, or call functions of this library.
+ * Threads: The setting applies to the whole process. Each line gets a short-lived thread, so `log`
+ * may block. It is called for one line at a time, and may be called after a client has been closed.
  */
 REGFAST_API void regfast_set_log(void (*log)(const char *line));
 

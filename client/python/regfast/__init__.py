@@ -22,6 +22,7 @@ libregfast.so.0 inside the package; the Debian package uses the system's copy. T
 set the environment variable REGFAST_LIBRARY to its path.
 """
 
+from . import _log  # noqa: F401 (it passes the library's warnings to the logger)
 from ._asgi import ASGIMiddleware
 from ._async_client import AsyncClient
 from ._changes import Change

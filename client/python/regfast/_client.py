@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from types import TracebackType
 from typing import Self
 
-from . import _library, _log
+from . import _library
 from ._guard import Guard, T, renew_in_children
 from ._library import FilePath, Registries, bytes_of, call, key_of, lib, registries_of
 from ._library import secret_of, strings_of, text_of
@@ -122,11 +122,7 @@ class Client:
         self.close()
 
     def __del__(self) -> None:
-        if not getattr(self, "_handle", None):
-            return
-        if _log.is_in_callback():  # the library's thread cannot wait for itself
-            threading.Thread(target=self.close).start()
-        else:
+        if getattr(self, "_handle", None):
             self.close()
 
     def close(self) -> None:

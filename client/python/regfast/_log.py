@@ -28,10 +28,6 @@ def _log(line: bytes) -> None:
         _threads.discard(threading.get_ident())
 
 
-def is_in_callback() -> bool:
-    return threading.get_ident() in _threads
-
-
 @atexit.register
 def _end() -> None:
     """The library's threads must not be in an interpreter that is shutting down."""

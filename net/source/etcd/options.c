@@ -10,6 +10,7 @@
 #include "core/base/text.h"
 #include "core/encoding/address.h"
 #include "core/os/text_file.h"
+#include "core/security/tls_files.h"
 
 enum {
     PORT_DEFAULT = 2379,
@@ -250,8 +251,11 @@ int rf_etcd_options_check_files(const struct rf_etcd_options *options, struct rf
                                     {"password", options->password_file}};
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
         struct rf_slice contents = {0};
-        const int code =
-            files[i][1] != NULL ? rf_text_file_read(files[i][1], FILE_SIZE_MAX, &contents, err) : 0;
+        const char *path = files[i][1];
+        const int code = path == NULL ? 0
+                         : path == options->password_file
+                             ? rf_text_file_read(path, FILE_SIZE_MAX, &contents, err)
+                             : rf_pem_file_read(path, &contents, err);
         if (code < 0) {
             return rf_error_prefix(err, code, "option -etcd-%s-file: %s", files[i][0], files[i][1]);
         }

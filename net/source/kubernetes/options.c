@@ -10,12 +10,13 @@
 #include "core/base/text.h"
 #include "core/encoding/address.h"
 #include "core/os/text_file.h"
+#include "core/security/tls_files.h"
 #include "net/outbound/curl.h"
 #include "net/source/kubernetes/slice.h"
 
 #define ACCOUNT_DIR "/var/run/secrets/kubernetes.io/serviceaccount/"
 
-enum { TOKEN_SIZE_MAX = 16 * 1024, CA_SIZE_MAX = 4 << 20, HTTP_PORT = 80, HTTPS_PORT = 443 };
+enum { TOKEN_SIZE_MAX = 16 * 1024, HTTP_PORT = 80, HTTPS_PORT = 443 };
 
 static size_t ip_size(const char *host, struct rf_address *ret_address)
 {
@@ -178,7 +179,7 @@ int rf_kubernetes_read_token(const struct rf_kubernetes_options *options,
 static int check_ca(const char *path, struct rf_error *err)
 {
     struct rf_slice contents;
-    int code = rf_text_file_read(path, CA_SIZE_MAX, &contents, err);
+    int code = rf_pem_file_read(path, &contents, err);
     if (code == 0) {
         if (strstr((const char *)contents.data, "CERTIFICATE-----") == NULL) {
             code = rf_error_set(err, -EINVAL, "expected certificates in PEM format");

@@ -545,6 +545,17 @@ def test_an_unusable_new_file_is_reported_once_without_a_new_connection(start, s
     assert count("the old contents stay in use") == 3 and good.decode().strip() not in driver.log()
 
 
+def test_a_member_reports_a_new_token_that_its_registry_refuses(start, secured):
+    secure = secured.secure
+    token = secure.token_file("old")
+    driver = joined(start(secured, env=secure.variables("old")))
+    replace(token, b"TOKEN=" + secure.token_file("new").read_bytes())
+    driver.wait_for("old.token.*a registry has refused its new token")
+    replace(token, secure.token_file("new").read_bytes())
+    driver.wait_for("token file is usable again")
+    assert secure.token("new") not in driver.log()
+
+
 @pytest.mark.unsanitized
 @pytest.mark.parametrize("command", ["go", "java"], indirect=True)  # test_credentials.py has this test for C
 def test_a_refusal_names_the_unusable_token_file(start, secured):

@@ -4,6 +4,7 @@
 import asyncio
 import contextlib
 import itertools
+import logging
 import os
 import re
 import select
@@ -408,6 +409,29 @@ def test_python_logs_an_unusable_new_token_of_a_member(regfast, cluster, own, ca
     with regfast.register(group="shop-a", id="a", addr="h:80", registries=registry.addr, lease=True, **files):
         secure.token_file("shop").unlink()
         until(lambda: re.search("shop.token.*No such file.*the old contents stay in use", caplog.text))
+
+
+@python
+def test_a_blocked_log_handler_delays_no_renewal_and_may_use_the_client(regfast, cluster, own):
+    secure, registry = own
+    options = {"registries": registry.addr, "ca_file": secure.ca, "token_file": secure.token_file("shop")}
+    listed = []
+
+    class Handler(logging.Handler):
+        def emit(self, record):
+            if not listed:
+                time.sleep(4)  # longer than the TTL
+                listed.extend(member.in_ring for member in client.members("shop-a"))
+
+    handler = Handler()
+    with (
+        regfast.Client(background=True, **options) as client,
+        regfast.register(group="shop-a", id="a", addr="h:80", lease=True, ttl=3, drain=0, **options),
+    ):
+        logging.getLogger("regfast").addHandler(handler)
+        cluster.defer(lambda: logging.getLogger("regfast").removeHandler(handler))
+        secure.token_file("shop").unlink()
+        assert until(lambda: listed) == [True]
 
 
 @pytest.mark.both_backends

@@ -137,8 +137,11 @@ int rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt, struct rf_er
 {
     struct rf_session *session = &attempt->session;
     rf_credentials_refresh(attempt->credentials);
-    if (attempt->link.is_waiting_to_send ||
-        strcmp(attempt->token, attempt->credentials->token) == 0) {
+    if (strcmp(attempt->token, attempt->credentials->token) == 0) {
+        rf_credentials_note_answer(attempt->credentials, true);
+        return 0;
+    }
+    if (attempt->link.is_waiting_to_send) {
         return 0;
     }
     /* The old token follows the new one, because a failed AUTH must not be the last one. */
@@ -163,6 +166,9 @@ int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
             if ((code = authenticate(attempt, err)) < 0) {
                 return code;
             }
+        }
+        if (event.type == RF_SESSION_REPLY && !rf_wire_is_answer(event.header.status)) {
+            rf_credentials_note_answer(attempt->credentials, false);
         }
         if (event.type == RF_SESSION_REGISTRIES && attempt->registries != NULL) {
             rf_registries_discover(attempt->registries, attempt->registry,

@@ -560,12 +560,10 @@ static void *run(void *context)
         (void)pthread_mutex_lock(&lock);
         const size_t count = renewer->is_stopping ? 0 : step(renewer, fds, &deadline_ns);
         const int state = is_above_quota(renewer) ? REGFAST_REGISTRATION_JOINING : renewer->state;
-        char line[RF_CREDENTIALS_LINE_SIZE];
-        deadline_ns = rf_earlier(deadline_ns,
-                                 rf_credentials_poll(&renewer->credentials, rf_clock_ns(), line));
+        deadline_ns =
+            rf_earlier(deadline_ns, rf_credentials_poll(&renewer->credentials, rf_clock_ns()));
         (void)pthread_cond_broadcast(&renewer->has_stepped);
         (void)pthread_mutex_unlock(&lock);
-        rf_credentials_log(line);
         renewer->on_state(renewer->context, state);
         if (count == 0 || state == REGFAST_REGISTRATION_LEFT) {
             return NULL;

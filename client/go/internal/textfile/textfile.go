@@ -6,6 +6,7 @@ package textfile
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -16,11 +17,14 @@ const (
 	byteOrderMark = "\ufeff"
 )
 
+// ErrNotText refuses a file with a NUL byte.
+var ErrNotText = errors.New("not UTF-8 text: it contains a NUL byte, as UTF-16 does. Save it as UTF-8")
+
 // Read returns a text file of at most 1 MiB, without a leading UTF-8 byte order mark.
 func Read(path string) ([]byte, error) {
 	data, err := ReadBytes(path)
 	if bytes.IndexByte(data, 0) >= 0 {
-		return nil, fmt.Errorf("%s: not UTF-8 text: it contains a NUL byte, as UTF-16 does. Save it as UTF-8", path)
+		return nil, fmt.Errorf("%s: %w", path, ErrNotText)
 	}
 	return bytes.TrimPrefix(data, []byte(byteOrderMark)), err
 }

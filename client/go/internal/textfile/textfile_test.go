@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -66,7 +67,7 @@ func TestCAsDropNoCertificate(t *testing.T) {
 	for name, text := range map[string]string{
 		"one mark":  "\ufeff" + a + b,
 		"two marks": "\ufeff" + a + "\n\ufeff" + b,
-		"comment":   a + b + "#" + strings.ReplaceAll(newCA(t), "\n", "\n#"),
+		"comment":   a + b + " #" + strings.ReplaceAll(newCA(t), "\n", "\n#"),
 		"CR":        strings.ReplaceAll(a+b, "\n", "\r"),
 		"CRLF":      strings.ReplaceAll("# a\n"+a+"# b\n"+b, "\n", "\r\n"),
 	} {
@@ -74,7 +75,13 @@ func TestCAsDropNoCertificate(t *testing.T) {
 			t.Errorf("%s: a certificate is missing: %v", name, err)
 		}
 	}
+	if _, err := readCAs(save(t, a+strings.ReplaceAll(b, " CERT", " TRUSTED CERT"))); !strings.Contains(fmt.Sprint(err), "openssl x509") {
+		t.Errorf("a TRUSTED CERTIFICATE: got %v", err)
+	}
+	swapped := strings.Split(b, "\n")
+	swapped[2], swapped[3] = swapped[3], swapped[2]
 	for name, text := range map[string]string{
+		"swapped":      a + strings.Join(swapped, "\n"),
 		"cut":          a + b[:100],
 		"indented":     a + " " + b,
 		"no line end":  strings.TrimSpace(a) + b,

@@ -9,6 +9,7 @@ import static regfast.internal.Threads.LOG;
 
 import java.io.IOException;
 import java.time.Duration;
+import java.util.Optional;
 import java.util.concurrent.atomic.AtomicLong;
 import regfast.ClusterState;
 import regfast.RegfastException;
@@ -135,8 +136,13 @@ final class Renewer {
     /** Moves the held connection to a replaced token, once the registry knows that. */
     private void followToken() throws InterruptedException {
         String token = cluster.credentials().token();
-        if (Connection.isOpen(held) && !held.token().equals(token) && !authenticate(token)) {
-            authenticate(held.token());
+        if (!Connection.isOpen(held)) {
+            return;
+        }
+        if (held.token().equals(token) || authenticate(token)) {
+            cluster.credentials().setRefusedToken(Optional.empty());
+        } else if (authenticate(held.token())) {
+            cluster.credentials().setRefusedToken(Optional.of(token));
         }
     }
 

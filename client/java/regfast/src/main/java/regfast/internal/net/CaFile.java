@@ -43,7 +43,7 @@ final class CaFile {
     /** The JDK silently skips a block whose first line is damaged, and an incomplete last one. */
     private static KeyStore parsePem(String file) throws GeneralSecurityException, IOException {
         // Files that were joined with cat keep their byte order marks.
-        String text = file.replace(TextFile.BYTE_ORDER_MARK, "").replaceAll("(?m)^#.*", "");
+        String text = file.replace(TextFile.BYTE_ORDER_MARK, "").replaceAll("(?m)^[ \\t]*#.*", "");
         KeyStore store = parse(text.getBytes(UTF_8));
         boolean isCut = !END.matcher(text).find(Math.max(text.lastIndexOf("-----BEGIN"), 0));
         if (isCut || store.size() < BEGIN.matcher(text).results().count()) {

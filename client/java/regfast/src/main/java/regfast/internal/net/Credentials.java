@@ -92,6 +92,11 @@ public final class Credentials {
         return fileToken.map(ReloadedFile::reload).orElse(givenToken);
     }
 
+    /** Makes the file count as unusable while it has this token. */
+    public void setRefusedToken(Optional<String> token) {
+        fileToken.ifPresent(file -> file.setRefused(token));
+    }
+
     private static String parseToken(byte[] data) throws IOException {
         return checkToken(TextFile.textOf(data).strip());
     }

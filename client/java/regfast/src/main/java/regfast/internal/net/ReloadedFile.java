@@ -8,6 +8,7 @@ import static regfast.internal.Threads.LOG;
 import java.io.File;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.util.Optional;
 import java.util.concurrent.atomic.AtomicReference;
 import regfast.internal.TextFile;
 
@@ -28,6 +29,7 @@ final class ReloadedFile<T> {
 
     private final AtomicReference<String> problem = new AtomicReference<>("");
     private volatile Version<T> last;
+    private volatile Optional<T> refused = Optional.empty();
 
     /** Throws IllegalArgumentException if the file is unusable. The name says what it is for. */
     ReloadedFile(String name, String path, Parser<T> parser) {
@@ -48,6 +50,9 @@ final class ReloadedFile<T> {
             if (isRegular) {
                 read();
             }
+            if (refused.equals(Optional.of(last.contents()))) {
+                throw new IOException("a registry has refused its new token");
+            }
             if (!problem.getAndSet("").isEmpty()) {
                 LOG.log(INFO, "the " + name + " is usable again");
             }
@@ -66,6 +71,11 @@ final class ReloadedFile<T> {
         if (last == null || !last.data().equals(ByteBuffer.wrap(data))) {
             last = new Version<>(ByteBuffer.wrap(data), parser.parse(data));
         }
+    }
+
+    /** Makes the file count as unusable while it has these contents. */
+    void setRefused(Optional<T> contents) {
+        refused = contents;
     }
 
     /** Returns why the old contents are still in use, or an empty string. */
