@@ -15,7 +15,7 @@ import (
 	"strings"
 	"sync"
 
-	"regfast/internal/textfile"
+	"regfast/textfile"
 )
 
 const (

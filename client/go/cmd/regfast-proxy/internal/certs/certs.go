@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"regfast/cmd/regfast-proxy/internal/telemetry"
-	"regfast/internal/textfile"
+	"regfast/textfile"
 )
 
 const reloadInterval = time.Second

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 
-// Package textfile reads the small files that users give to the library and to regfast-proxy.
+// Package textfile reads the small files that users give to the library, for programs such as regfast-proxy
+// whose own files should follow the same rules.
 // Errors name the file, and never show its contents.
 package textfile
 
