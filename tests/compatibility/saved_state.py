@@ -41,7 +41,7 @@ def await_saved(directory, texts):
         until(lambda: (directory / name).exists() and text in (directory / name).read_bytes(), f"{name} has {text}")
 
 
-def add_members(registry, group, await_first_write):
+def add_members(registry, group, await_first_write=lambda: None):
     for number in 1, 2, 3:
         lease = {"addr": f"192.0.2.{number}:80", "ttl": 3600, "weight": 500 * number, "meta": {"zone": "a"}}
         until(lambda: registry.request("PUT", f"/v1/groups/{group}/members/m{number}", lease).status == 200)
