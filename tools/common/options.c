@@ -102,16 +102,20 @@ static int check_form(const char *name, const char *text, struct rf_error *err)
     return 0;
 }
 
-static int check_address(const char *name, const char *text, uint16_t port_default, bool is_bind,
-                         struct rf_error *err)
+static int check_address(const char *name, const char *text, uint16_t port_default,
+                         enum rf_option_type type, struct rf_error *err)
 {
     struct rf_host_port host_port;
     int code = check_form(name, text, err);
     if (code < 0) {
         return code;
     }
+    /* A single address may be a gossiping member's, which this program need not resolve. */
+    const bool is_bind = type == RF_OPTION_BIND;
     code = is_bind ? rf_host_port_parse_bind(text, port_default, &host_port, err)
-                   : rf_host_port_parse_entry(text, port_default, &host_port, err);
+           : type == RF_OPTION_HOST_PORTS
+               ? rf_host_port_parse_entry(text, port_default, &host_port, err)
+               : rf_host_port_parse(text, port_default, &host_port, err);
     return code == 0 ? 0 : refuse_address(name, text, is_bind ? 0 : 1, code, err);
 }
 
@@ -130,7 +134,7 @@ static int check_host_ports(const char *name, const char *text, uint16_t port_de
         }
         memcpy(one, entry, size);
         one[size] = '\0';
-        code = check_address(name, one, port_default, false, err);
+        code = check_address(name, one, port_default, RF_OPTION_HOST_PORTS, err);
         if (code < 0) {
             return code;
         }
@@ -305,8 +309,7 @@ static int set(const struct rf_option *option, const char *value, struct rf_erro
         break;
     case RF_OPTION_HOST_PORT:
     case RF_OPTION_BIND:
-        code =
-            check_address(name, value, option->port_default, option->type == RF_OPTION_BIND, err);
+        code = check_address(name, value, option->port_default, option->type, err);
         break;
     case RF_OPTION_HOST_PORTS:
         code = check_host_ports(name, value, option->port_default, err);

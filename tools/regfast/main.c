@@ -147,6 +147,10 @@ static int read_piped_token(void)
     if (code == 0) {
         return rf_cli_fail(-EINVAL, "token file '%s' is empty; kubectl exec needs -i", path);
     }
+    if (code == RF_ELIMIT) {
+        return rf_cli_fail(-EINVAL, "token file '%s': %s, allowed 1..%d", path, err.text,
+                           RF_TOKEN_SIZE_MAX);
+    }
     if (code < 0 || rf_token_parse(line, token, &err) < 0) {
         return rf_cli_fail(-EINVAL, "token file '%s': %s", path, err.text);
     }
