@@ -246,7 +246,7 @@ def stalls():
 @pytest.fixture(scope="session")
 def regfast(build):
     """The Python module, with this build's library. Python has no sanitizer runtime: mark the test `unsanitized`."""
-    os.environ["REGFAST_LIBRARY"] = str(build.dir / "client/libregfast.so.0")
+    os.environ["REGFAST_LIBRARY"] = str(build.dir / "client/libregfast.so")
     os.environ["PYTHONPATH"] = str(TOP / "client/python")
     sys.path.insert(0, os.environ["PYTHONPATH"])
     return importlib.import_module("regfast")

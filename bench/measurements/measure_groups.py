@@ -96,7 +96,7 @@ def client_of(registry):
         "-o",
         program,
         TOP / "tests/harness/programs/follow.c",
-        library / "libregfast.so.0",
+        library / "libregfast.so",
         f"-Wl,-rpath,{library}",
     )
     return program

@@ -239,7 +239,7 @@ def test_time(build, cluster, registry, regfast):
         "-o",
         program,
         TOP / "tests/harness/programs/spread_cost.c",
-        library / "libregfast.so.0",
+        library / "libregfast.so",
         f"-Wl,-rpath,{library}",
     )
     report("C", [map(float, words) for words in in_parallel([[program, registry.addr]], [keys])[0]])

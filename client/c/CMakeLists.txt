@@ -6,8 +6,6 @@ target_link_libraries(rf_client_objects PRIVATE rf_core rf_gossip PkgConfig::RF_
 set_source_files_properties(replica/local.c PROPERTIES COMPILE_OPTIONS -momit-leaf-frame-pointer)
 
 # For users: libregfast.so and libregfast.a, which contain core and gossip and export only regfast.h.
-#
-# The number in the soname goes up when a program built before would break.
 add_library(regfast SHARED $<TARGET_OBJECTS:rf_client_objects>)
 # In the wheel of a release, OpenSSL is static, so libssl must come before the libcrypto that core brings.
 target_link_libraries(regfast PRIVATE PkgConfig::RF_SSL rf_gossip rf_core Threads::Threads)
@@ -20,7 +18,15 @@ if(RF_SANITIZE)
     # The sanitizers' runtime is in the program, not in its libraries.
     target_link_options(regfast PRIVATE -Wl,-z,undefs)
 endif()
-set_target_properties(regfast PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0
+# Until 1.0, each minor release may change the structs, and so has a soname of its own.
+file(STRINGS regfast.map abi REGEX "^REGFAST_")
+string(REGEX MATCH "[0-9.]+" abi "${abi}")
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS regfast.map)
+if(abi VERSION_LESS 1 AND abi VERSION_LESS ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR})
+    message(FATAL_ERROR "Version ${PROJECT_VERSION} needs a newer soname than libregfast.so.${abi}. "
+                        "Change the version in client/c/regfast.map.")
+endif()
+set_target_properties(regfast PROPERTIES SOVERSION ${abi}
                       LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/regfast.map)
 
 # An archive has no version script. All objects are combined into one, whose hidden symbols are then

@@ -11,8 +11,6 @@ if(NOT EXISTS ${top}/client/c/regfast.h)
 endif()
 add_subdirectory(${top} regfast EXCLUDE_FROM_ALL)
 
-# A wheel cannot hold symbolic links, so the file itself gets the library's soname.
-set_property(TARGET regfast PROPERTY VERSION)
 set_target_properties(regfast PROPERTIES EXCLUDE_FROM_ALL OFF INSTALL_RPATH_USE_LINK_PATH ON)
 install(TARGETS regfast LIBRARY DESTINATION regfast NAMELINK_SKIP)
 install(FILES ${top}/LICENSE ${RF_BUNDLED_LICENCES} DESTINATION ${SKBUILD_METADATA_DIR}/licenses)

@@ -131,7 +131,7 @@ def gossip_keys(cluster, data):
 
 def run_map_member(cluster, registry, directory, added):
     """Returns all values of the map."""
-    env = {"PYTHONPATH": TOP / "client/python", "REGFAST_LIBRARY": cluster.build.dir / "client/libregfast.so.0"}
+    env = {"PYTHONPATH": TOP / "client/python", "REGFAST_LIBRARY": cluster.build.dir / "client/libregfast.so"}
     arguments = directory, f"{cluster.ip}:{cluster.reserve_port()}", registry.addr, json.dumps(added)
     return json.loads(run(sys.executable, "-B", MAP_MEMBER, *arguments, env=env, timeout=120).stdout)
 

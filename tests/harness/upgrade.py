@@ -206,7 +206,7 @@ def libraries(cluster, previous):
     old_python = (
         "env",
         f"PYTHONPATH={tree}/client/python",
-        f"REGFAST_LIBRARY={previous.dir}/client/libregfast.so.0",
+        f"REGFAST_LIBRARY={previous.dir}/client/libregfast.so",
         sys.executable,
         "-B",
         tree / "tests/system/conformance/drivers/driver.py",

@@ -93,7 +93,7 @@ def test_fetch_content_builds_only_the_library_and_leaves_the_parent_alone(build
     assert "Total Tests: 0" in run("ctest", "-N", cwd=binary).stdout
     run("cmake", "--install", binary, "--prefix", tmp_path / "usr", env={"DESTDIR": None})
     installed = {path.name for path in (tmp_path / "usr").rglob("*") if path.is_file()}
-    assert installed == {"libregfast.so.0", f"libregfast.so.{version}"}
+    assert installed == {(build.dir / "client/libregfast.so").resolve().name}
 
 
 @pytest.mark.full

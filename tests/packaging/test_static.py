@@ -186,7 +186,7 @@ def test_the_wheel_installs_without_a_compiler_and_asks_a_registry(cluster, pack
                          registries="{registry.gossip}", encrypt="{key}", drain=0).wait(60)
         print(open("/proc/self/maps").read())"""
     maps = run(tmp_path / "venv/bin/python", "-c", program, env=clean, cwd=tmp_path).stdout
-    assert "site-packages/regfast/libregfast.so.0" in maps and "libck" not in maps and "libxxhash" not in maps
+    assert "site-packages/regfast/libregfast.so." in maps and "libck" not in maps and "libxxhash" not in maps
 
     secure = cluster.secure()
     registry = cluster.registry(*secure.options)

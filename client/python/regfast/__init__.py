@@ -18,7 +18,7 @@ For frequent lookups, keep a local copy of the group, which needs no network rou
 Use regfast.register to make a server a member of a group, and regfast.AsyncClient with asyncio.
 
 A key is bytes or str; a str is encoded as UTF-8. Failed calls raise regfast.Error. pip installs
-libregfast.so.0 inside the package; the Debian package uses the system's copy. To use a different one,
+libregfast inside the package; the Debian package uses the system's copy. To use a different one,
 set the environment variable REGFAST_LIBRARY to its path.
 """
 

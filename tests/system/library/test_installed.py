@@ -71,12 +71,10 @@ def test_header_version_script_and_libraries_have_the_same_functions(build):
     assert len(DECLARED) >= 10
     assert sorted(re.findall(r"(?m)^ +(\w+);", (TOP / "client/c/regfast.map").read_text())) == DECLARED
     exported = symbols("-D", "libregfast.so")
-    assert sorted(name.split("@")[0] for name in exported) == DECLARED
-    assert [name for name in exported if not re.search(r"@@REGFAST_\d+\.\d+$", name)] == []
+    (soname,) = re.findall(r"SONAME.*\[(.*)\]", run("readelf", "-d", build.dir / "client/libregfast.so").stdout)
+    assert exported == sorted(f"{name}@@REGFAST_{soname.removeprefix('libregfast.so.')}" for name in DECLARED)
     assert symbols("-g", "libregfast.a") == DECLARED
-    assert re.findall(r"SONAME.*\[(.*)\]", run("readelf", "-d", build.dir / "client/libregfast.so").stdout) == [
-        "libregfast.so.0"
-    ]
+    assert f'SONAME = "{soname}"' in (TOP / "client/python/regfast/_library.py").read_text()
 
 
 @pytest.mark.parametrize("static", [False, True], ids=["shared", "static"])

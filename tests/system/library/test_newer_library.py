@@ -39,7 +39,7 @@ def build_newer_library(build, directory):
     for header in directory.glob("client/c/regfast/*.h"):
         header.write_text(re.sub(r"(?ms)^struct (\w+) \{(.*?)^\};", add_field, header.read_text()))
     sources = list(TOP.glob("client/c/**/*.c"))
-    library = directory / "libregfast.so.0"
+    library = directory / (build.dir / "client/libregfast.so").resolve().name
     run(
         build.cache["CMAKE_C_COMPILER"],
         "-shared",

@@ -87,7 +87,7 @@ def test_nothing_calls_a_function_that_needs_a_kernel_after_4_18(build):
     """glibc names the function for a system call after that call. Those from number 424 on are newer."""
     calls = re.findall(r"(?m)^#define __NR_(\w+)\s+(\d+)$", Path("/usr/include/asm-generic/unistd.h").read_text())
     newer = {name for name, number in calls if int(number) >= 424 and not name.startswith("io_uring")}
-    files = build.registry, build.regfast, build.dir / "libexec/regfast/bench", build.dir / "client/libregfast.so.0"
+    files = build.registry, build.regfast, build.dir / "libexec/regfast/bench", build.dir / "client/libregfast.so"
     called = set(re.findall(r" U (\w+)", run("nm", "--dynamic", "--undefined-only", *files).stdout))
     assert "epoll_pwait2" in newer and "epoll_wait" in called
     assert called & newer == set()

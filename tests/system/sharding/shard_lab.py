@@ -20,7 +20,7 @@ FENCE = ("tonumber(token) < tonumber(highest or 0)", "claim ~= latest")
 def program(cluster):
     """The command and the options of Cluster.start. Python needs a build without sanitizers."""
     pytest.importorskip("redis")
-    env = {"PYTHONPATH": TOP / "client/python", "REGFAST_LIBRARY": cluster.build.dir / "client/libregfast.so.0"}
+    env = {"PYTHONPATH": TOP / "client/python", "REGFAST_LIBRARY": cluster.build.dir / "client/libregfast.so"}
     return [sys.executable, "-B", SOURCES / "shard.py"], {"env": env}
 
 

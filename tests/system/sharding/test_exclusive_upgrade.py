@@ -48,7 +48,7 @@ def old_command(language, directory, version=PREVIOUS):
         flags = "-D_GNU_SOURCE", f"-I{tree}/client/c", f"-L{libraries}", f"-Wl,-rpath,{libraries}"
         run("cc", "-o", program, tree / "client/examples/counter.c", *flags, "-lregfast", "-pthread")
         return [program]
-    variables = f"PYTHONPATH={tree}/client/python", f"REGFAST_LIBRARY={libraries}/libregfast.so.0"
+    variables = f"PYTHONPATH={tree}/client/python", f"REGFAST_LIBRARY={libraries}/libregfast.so"
     return ["env", *variables, sys.executable, "-B", tree / "client/examples/counter.py"]
 
 
