@@ -11,12 +11,11 @@
 #   library NAME  a module of pkg-config, or libNAME.so
 #   any NAME      a command that need not come from a package, even on Debian
 #   daemon NAME   a command whose package starts the service NAME; if we install it, we turn that off
-#   fuzzer clang  clang can link libFuzzer and the sanitizers
+#   fuzzer NAME   that Clang can link libFuzzer and the sanitizers
 build_needs='
-gcc                  command gcc           gcc                 gcc
+binutils             command objcopy       binutils            binutils
 libc6-dev            header stdio.h        glibc-devel         glibc
 linux-libc-dev       header linux/types.h  kernel-headers      linux-api-headers
-cmake                command cmake         cmake               cmake
 ninja-build          command ninja         ninja-build         ninja
 pkgconf              command pkg-config    pkgconf-pkg-config  pkgconf
 libck-dev            library ck            ck-devel            ck
@@ -34,15 +33,17 @@ libzstd-dev          library libzstd       libzstd-devel       zstd
 zlib1g-dev           library zlib          zlib-devel          zlib
 protobuf-compiler    command protoc        protobuf-compiler   protobuf
 protobuf-c-compiler  command protoc-gen-c  protobuf-c-compiler protobuf-c
-python3              command python3       python3             python
 scdoc                command scdoc         scdoc               scdoc
 '
 fuzz_needs='
-clang           command clang
-libclang-rt-dev fuzzer clang
-llvm            command llvm-symbolizer
-node-llhttp     file /usr/share/include/llhttp/llhttp.h
+clang-22           command clang-22
+libclang-rt-22-dev fuzzer clang-22
+llvm-22            command llvm-symbolizer-22
+node-llhttp        file /usr/share/include/llhttp/llhttp.h
 '
+
+# shellcheck source=tools/toolchain.sh
+source "$(dirname "${BASH_SOURCE[0]}")/toolchain.sh"
 
 # Registries started here must not read the installed configuration, or notify systemd.
 export REGFAST_CONFIG=none
@@ -104,7 +105,7 @@ is_installed()
     python) "$(system_python)" -c "import $3" ;;
     fuzzer)
         echo 'int LLVMFuzzerTestOneInput(const void *d, unsigned long n) { return !d && n; }' |
-            clang -fsanitize=fuzzer,address,undefined -x c - -o /dev/null
+            "$3" -fsanitize=fuzzer,address,undefined -x c - -o /dev/null
         ;;
     esac >/dev/null 2>&1
 }
@@ -221,22 +222,6 @@ install_packages()
     stop_daemons "$1" "${missing[@]}"
 }
 
-# client/go needs a newer Go than Debian has. Debian's Go fetches the official one.
-use_new_go()
-{
-    local directory=$PWD/build/go version=1.27.5 module
-    export GOPATH=${GOPATH:-$directory/path} GOCACHE=${GOCACHE:-$directory/cache}
-    PATH=$directory/root/bin:$PATH
-    if ! [[ $(go env GOVERSION) =~ ^go1\.([0-9]+) ]] || ((BASH_REMATCH[1] < 27)); then
-        say "installing Go $version into build/go"
-        module=golang.org/toolchain@v0.0.1-go$version.linux-$(go env GOARCH)
-        go mod download -modcacherw "$module" && mkdir -p "$directory" &&
-            cp -rT "$(go env GOMODCACHE)/$module" "$directory/root" && chmod -R u+wx "$directory/root" || return
-        unset GOROOT
-        hash -r
-    fi
-}
-
 # thin_progress: passes one of ninja's "[12/80] ..." lines every ten seconds, and all other lines.
 # Used for logs; a terminal gets ninja's own status line.
 thin_progress()
@@ -251,41 +236,6 @@ thin_progress()
         fi
         printf '%s\n' "$line"
     done
-}
-
-# Whether javac is of Java 25 or later, and mvn is Maven 3.10 or later and runs on such a JDK.
-has_new_java()
-{
-    local versions='javac ([0-9]+).*Apache Maven ([0-9]+)\.([0-9]+).*Java version: ([0-9]+)'
-    [[ $(javac -version 2>&1 && mvn --batch-mode --version 2>&1) =~ $versions ]] &&
-        ((BASH_REMATCH[1] >= 25 && BASH_REMATCH[4] >= 25 && BASH_REMATCH[2] * 100 + BASH_REMATCH[3] >= 310))
-}
-
-# client/java needs a newer JDK and Maven than Debian has. The Maven of conda-forge is too old as well,
-# so it only fetches the official one. Exits the script if that fails.
-use_new_java()
-{
-    has_new_java && return
-    local directory=$PWD/build/java jdk=25.0.2 maven=3.10.3 certificate
-    local sha256=b1700e1b386c37af31b844749c33b478b7074646af6bd7f399eede47538176a1
-    local archive=$directory/apache-maven-$maven-bin.tar.gz
-    local needs="client/java needs JDK 25 and Maven 3.10 or later; put them into the PATH"
-    export JAVA_HOME=$directory/conda/lib/jvm PATH=$directory/maven/bin:$directory/conda/lib/jvm/bin:$PATH
-    [[ -x $directory/maven/bin/mvn ]] && has_new_java && return
-    command -v micromamba >/dev/null || die 2 "$needs, or install micromamba, with which this script fetches them"
-    say "installing JDK $jdk and Maven $maven into build/java"
-    rm -rf "$directory"
-    micromamba create -q -y -p "$directory/conda" -c conda-forge "openjdk=$jdk" maven=3.9.16 ||
-        die 2 "micromamba could not install JDK $jdk. $needs"
-    # Like Debian's JDK, this one must trust the host's private CAs, such as that of a proxy.
-    for certificate in /usr/local/share/ca-certificates/*.crt; do
-        [[ ! -e $certificate ]] || keytool -importcert -cacerts -noprompt -alias "$certificate" -file "$certificate"
-    done
-    "$directory/conda/bin/mvn" --batch-mode --quiet org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy \
-        "-Dartifact=org.apache.maven:apache-maven:$maven:tar.gz:bin" "-DoutputDirectory=$directory"
-    sha256sum --check --quiet <<<"$sha256  $archive" || die 2 "could not download Maven $maven. $needs"
-    tar -xf "$archive" --one-top-level="$directory/maven" --strip-components=1 || die 2 "could not unpack $archive"
-    hash -r
 }
 
 # with_huge_pages COMMAND...: for compilers and analyzers. They follow pointers through a large heap, and

@@ -8,9 +8,6 @@
 all_parts=(slow libraries sharding sanitizers serial long soak packages systems builds analysis)
 parts=("${all_parts[@]}")
 
-toolchain_needs='
-golang-go            command go
-'
 declare -A part_needs
 part_needs[slow]=$ci_needs'
 apache2-bin       file /usr/sbin/apache2
@@ -44,7 +41,7 @@ part_needs[long]=$ci_needs'
 busybox-static    command busybox
 '
 part_needs[soak]=${part_needs[long]}
-part_needs[packages]=$system_needs$toolchain_needs'
+part_needs[packages]=$system_needs'
 aardvark-dns      file /usr/lib/podman/aardvark-dns
 buildah           command buildah
 busybox-static    command busybox
@@ -52,6 +49,7 @@ containerd        daemon containerd
 containernetworking-plugins file /usr/lib/cni/ptp
 dnsmasq-base      file /usr/sbin/dnsmasq
 git               command git
+golang-go         any go
 iptables          file /usr/sbin/iptables
 lintian           command lintian
 mmdebstrap        command mmdebstrap

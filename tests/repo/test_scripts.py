@@ -36,7 +36,9 @@ def shell(script, code=0):
     return done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("script", ["tools/test", "tools/demo", "tools/release", "tests/soak/fuzz"])
+@pytest.mark.parametrize(
+    "script", ["tools/test", "tools/demo", "tools/release", "tools/install-toolchain", "tests/soak/fuzz"]
+)
 def test_help_and_unknown_options(script):
     assert f"usage: {script}" in run(TOP / script, "--help").stdout
     assert "--bogus" in run(TOP / script, "--bogus", code=2).stderr
@@ -91,13 +93,13 @@ def test_without_apt_the_command_is_printed(manager, advice):
 )
 def test_an_old_jdk_or_maven_needs_micromamba(tmp_path, javac, maven, jdk_of_maven, code):
     output = shell(
-        f"""cd {tmp_path}; PATH={tmp_path}
+        f"""cd {tmp_path}; PATH={tmp_path} toolchain_dir={tmp_path}
         javac() {{ echo 'javac {javac}'; }}
         mvn() {{ echo 'Apache Maven {maven}'; echo 'Java version: {jdk_of_maven}, vendor: Debian'; }}
-        use_new_java""",
+        use_toolchain java""",
         code,
     )
-    assert re.search("JDK 25 and Maven 3.10.*micromamba", output) if code else output == ""
+    assert re.search("(?s)JDK 25 with Maven 3.10.*micromamba", output) if code else output == ""
 
 
 def test_without_apt_the_probes_find_what_this_build_has_used():
