@@ -46,7 +46,8 @@ for variable in (
 ):
     os.environ.pop(variable, None)
 os.environ["HANDOVER_SECRET"] = SECRET  # The examples and the test programs read it.
-os.environ["PATH"] += ":/usr/sbin:/sbin"  # nft, nginx, haproxy
+# The virtual environment has python3 and gunicorn, and need not be activated. sbin has nft, nginx and haproxy.
+os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}:/usr/sbin:/sbin"
 
 
 def pytest_addoption(parser):

@@ -7,7 +7,7 @@
 
 # One line for each package: its name for apt, a probe for systems without dpkg, and optionally its
 # names for dnf and pacman. The probes:
-#   command NAME, header FILE, file PATH, python MODULE
+#   command NAME, header FILE, file PATH
 #   library NAME  a module of pkg-config, or libNAME.so
 #   any NAME      a command that need not come from a package, even on Debian
 #   daemon NAME   a command whose package starts the service NAME; if we install it, we turn that off
@@ -83,12 +83,6 @@ package_manager()
     done
 }
 
-# The interpreter that finds the distribution's Python packages.
-system_python()
-{
-    PATH=/usr/bin:$PATH command -v python3
-}
-
 # is_installed PACKAGE PROBE ARGUMENT
 is_installed()
 {
@@ -102,7 +96,6 @@ is_installed()
     file) [[ -e $3 ]] ;;
     header) echo "#include <$3>" | gcc -E - ;;
     library) pkg-config --exists "$3" || [[ $(gcc -print-file-name="lib$3.so") == /* ]] ;;
-    python) "$(system_python)" -c "import $3" ;;
     fuzzer)
         echo 'int LLVMFuzzerTestOneInput(const void *d, unsigned long n) { return !d && n; }' |
             "$3" -fsanitize=fuzzer,address,undefined -x c - -o /dev/null

@@ -3,7 +3,7 @@
 
     python3 -m pytest -qs bench/measurements/measure_python.py
 
-Run it with a release build, and uhashring installed (Debian: python3-uhashring).
+Run it with a release build, and the packages of tests/requirements/full.txt.
 """
 
 import statistics

@@ -1,8 +1,9 @@
-#!/usr/bin/python3 -B
+#!/usr/bin/env -S python3 -B
 # SPDX-License-Identifier: MIT
 """Measures the remote lookups of each library beside a Redis client of its language, in interleaved rounds.
 
-It runs in the source tree, after a release build. It fetches the Redis clients of Go, Python and Java.
+It runs in the source tree, after a release build, with the packages of tests/requirements/full.txt.
+It fetches the Redis clients of Go and Java.
 """
 
 import argparse
@@ -29,7 +30,7 @@ try:
     from harness.java import bench_jvm
     from harness.releases import COMMITS, release_tree
 except ModuleNotFoundError as missing:
-    sys.exit(f"libraries.py: {missing}: apt install python3-pytest")
+    sys.exit(f"libraries.py: {missing}: pip install -r tests/requirements/full.txt")
 
 GROUP, MEMBERS, KEYS = "web", 100, 1024
 ROUND_TRIP_MS, DISTANT_CALLERS = 20, 16
@@ -85,16 +86,12 @@ def build_go(work, tree, _):
 
 
 def build_python(_, tree, build_dir):
-    require("apt install python3-venv", sys.executable, "-c", "import ensurepip")
-    venv = build_dir / "bench/venv"
-    if not (venv / "bin/pip").exists():
-        run(sys.executable, "-m", "venv", venv, timeout=600)
-    run(venv / "bin/pip", "install", "redis[hiredis]==8.2.1", timeout=600)
+    require("pip install -r tests/requirements/full.txt", sys.executable, "-c", "import hiredis, redis")
     return (
         "env",
         f"PYTHONPATH={tree / 'client/python'}",
         f"REGFAST_LIBRARY={build_dir / 'client/libregfast.so'}",
-        venv / "bin/python",
+        sys.executable,
         "-B",
         HERE / "asyncio_lookups.py",
     )

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """python_api.py DIRECTORY [BASELINE] - prints the API of the package in DIRECTORY, or how it breaks BASELINE.
 
-It runs with the Python of build/compatibility, which has Griffe.
+It needs Griffe, which tools/test --extended installs.
 """
 
 import json

@@ -4,6 +4,7 @@
 import hashlib
 import json
 import re
+import sys
 from pathlib import Path
 
 from harness import TOP, need, run, until
@@ -30,8 +31,8 @@ PROTOS = {
 
 
 def tool(name, *arguments, **options):
-    """Runs a program of install-tools. The time limit allows for an empty build cache of Go."""
-    program = TOP / "build/compatibility/bin" / name
+    """Runs a program of install-tools or of the virtual environment. The time limit allows for an empty cache of Go."""
+    program = (Path(sys.prefix) if name in ("buf", "python") else TOP / "build/compatibility") / "bin" / name
     need(str(program))
     environment = {
         "GOFLAGS": "-buildvcs=false -modcacherw",

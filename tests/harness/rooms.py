@@ -215,10 +215,8 @@ class Site:
 
 
 def import_websocket():
-    """The library websocket-client. Debian 12's version takes the close codes 1012 and 1013 for protocol errors."""
-    websocket = pytest.importorskip("websocket")
-    websocket._abnf.VALID_CLOSE_STATUS = {*websocket._abnf.VALID_CLOSE_STATUS, 1012, 1013}
-    return websocket
+    """The library websocket-client."""
+    return pytest.importorskip("websocket")
 
 
 class Visitors:

@@ -5,6 +5,7 @@ import itertools
 import json
 import re
 import shutil
+import sys
 import zipfile
 from pathlib import Path
 
@@ -63,11 +64,10 @@ def test_actionlint_accepts_the_workflows():
 
 
 def test_the_sbom_is_valid(packages):
-    python = TOP / "build/release-checkers/venv/bin/python"
-    need(python)
+    pytest.importorskip("cyclonedx")
     text = packages("*.cdx.json")[0].read_text()
-    run(python, "-c", VALIDATE, input=text)
-    assert "'bogus'" in run(python, "-c", VALIDATE, input=text.replace('"library"', '"bogus"'), code=1).stderr
+    run(sys.executable, "-c", VALIDATE, input=text)
+    assert "'bogus'" in run(sys.executable, "-c", VALIDATE, input=text.replace('"library"', '"bogus"'), code=1).stderr
 
 
 @pytest.mark.parametrize("processor", PROCESSORS)

@@ -2,7 +2,6 @@
 """Runs the `console` blocks of the introductory pages. docs/internals/testing.md describes their format."""
 
 import re
-import sys
 
 import pytest
 from harness import TOP, need
@@ -67,10 +66,7 @@ def installed(regfast, shell, tmp_path_factory):
     need("curl")
     proxy = build_proxy(tmp_path_factory.getbasetemp())
     (shell.directory / "client").symlink_to(TOP / "client")
-    path = f"{proxy.parent}:{shell.directory}/bin:$PATH"
-    (shell.directory / "bin").mkdir()
-    (shell.directory / "bin/python3").symlink_to(sys.executable)
-    assert shell.run(f'export PATH="{path}" PYTHONDONTWRITEBYTECODE=1') == 0
+    assert shell.run(f'export PATH="{proxy.parent}:$PATH" PYTHONDONTWRITEBYTECODE=1') == 0
     return shell
 
 

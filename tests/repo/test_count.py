@@ -3,7 +3,6 @@
 
 import re
 import shutil
-import sys
 import textwrap
 
 import pytest
@@ -24,9 +23,8 @@ def report(tmp_path):
     """
 
     def report(cmake="", python="", script="run_ctest p; run_again"):
-        for directory in "bin", "ran", "tests":
+        for directory in "ran", "tests":
             (tmp_path / directory).mkdir()
-        (tmp_path / "bin/python3").symlink_to(sys.executable)
         (tmp_path / "CMakeLists.txt").write_text(
             f'cmake_minimum_required(VERSION 3.25)\nproject(p NONE)\ninclude(CTest)\nset(RF_SANITIZE "" CACHE STRING "")\n'
             f'set(late "{LATE}")\n{cmake}'
@@ -41,8 +39,7 @@ def report(tmp_path):
         done = run(
             "bash",
             "-c",
-            f"source {TOP}/tools/common.sh; source {TOP}/tools/test-count.sh; "
-            f"PATH=$PWD/bin:$PATH; {{ {script}; }} >log 2>&1; report",
+            f"source {TOP}/tools/common.sh; source {TOP}/tools/test-count.sh; {{ {script}; }} >log 2>&1; report",
             cwd=tmp_path,
             code=None,
             timeout=600,

@@ -2,6 +2,7 @@
 """bench/scripts/libraries.py with the real Redis clients. No speed is checked."""
 
 import re
+import sys
 
 import pytest
 from harness import TOP, need, run
@@ -22,7 +23,7 @@ def test_each_row_gets_a_ratio(build, library, callers):
 
 
 def test_what_is_wrong_or_missing_is_named(build):
-    command = SCRIPT, "--build-dir", build.dir
+    command = sys.executable, "-B", SCRIPT, "--build-dir", build.dir
     assert "'rust'" in run(*command, "rust", code=2).stderr
     assert "no such release or commit" in run(*command, "--against", "no-such-branch", code=2).stderr
     assert "apt install redis-server" in run(*command, code=1, env={"PATH": "/nowhere"}).stderr

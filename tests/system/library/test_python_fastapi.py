@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""ASGIMiddleware within FastAPI.
-
-The faults were seen with FastAPI 0.170.1, uvicorn 0.58.0 and anyio 4.16.0. The last test repeats the others with those.
-"""
+"""ASGIMiddleware within FastAPI."""
 
 from __future__ import annotations
 
@@ -11,13 +8,12 @@ import contextlib
 import functools
 import http.client
 import ssl
-import sys
 import threading
 import types
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import TIMEOUT_S, run, until
+from harness import TIMEOUT_S, until
 from harness.certificates import Certificate
 from harness.handover import GROUP, PATH, post
 from python_member import KEYS, Member
@@ -29,8 +25,7 @@ except ImportError:  # importorskip would report a skip even in runs that select
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.extended, pytest.mark.skipif(not fastapi, reason="needs fastapi")]
 
-VERSIONS = "fastapi==0.170.1", "uvicorn==0.58.0", "anyio==4.16.0"
-CLOSE_FRAME = b"\x88\x02" + (1012).to_bytes(2)  # Debian's client does not know this code
+CLOSE_FRAME = b"\x88\x02" + (1012).to_bytes(2)
 EVENTS = "text/event-stream"
 
 
@@ -280,20 +275,3 @@ def test_a_request_waits_for_the_first_copy(regfast, cluster, monkeypatch):
         return await request
 
     assert asyncio.run(main()) == 200
-
-
-@pytest.mark.full
-def test_with_newer_versions(build, tmp_path):
-    run(sys.executable, "-m", "venv", "--system-site-packages", tmp_path)
-    run(tmp_path / "bin/pip", "install", *VERSIONS, timeout=600)
-    run(
-        tmp_path / "bin/python",
-        "-B",
-        "-m",
-        "pytest",
-        __file__,
-        f"--build-dir={build.dir}",
-        "-m",
-        "not full",
-        timeout=600,
-    )

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
 """Stages one incident without telling its cause, for an operator to solve with the manual. Runs until it is interrupted."""
 

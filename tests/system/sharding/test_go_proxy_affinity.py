@@ -20,9 +20,8 @@ pytestmark = pytest.mark.unsanitized
 
 SERVERS = Path(__file__).with_name("servers")
 STATELESS = sys.executable, "-IS", SERVERS / "stateless.py"
-# tools/test --full installs these two programs.
+# tools/test --full installs this program.
 LLAMA_SERVER = TOP / "build/llama/bin/llama-server"
-LLAMA_PYTHON = TOP / "build/llama/venv/bin/python"
 
 UNTIL_IDLE = "-drain", "10m", "-idle", "2s"
 # With its default -drain, regfast run has stopped its server long before this time.
@@ -262,9 +261,9 @@ def test_a_chat_stays_when_it_outgrows_the_buffer_and_an_upload_passes(group):
 @pytest.fixture
 def llamas(cluster, group):
     """Three members with llama-server, by their ids. Each gives its id as the name of the model."""
-    need(LLAMA_SERVER, LLAMA_PYTHON)
+    need(LLAMA_SERVER)
     model = cluster.dir / "tiny.gguf"
-    run(LLAMA_PYTHON, SERVERS / "tiny_model.py", model)
+    run(sys.executable, SERVERS / "tiny_model.py", model)
     command = LLAMA_SERVER, "--model", model, "--threads", 1, "--chat-template", "chatml"
     members = {}
     for name in "abc":
@@ -276,7 +275,7 @@ def llamas(cluster, group):
 
 def start_chats(group, key, *arguments):
     router = start_router(group, key)
-    return group.cluster.start(LLAMA_PYTHON, SERVERS / "chats.py", router.port, *arguments, env={"no_proxy": "*"})
+    return group.cluster.start(sys.executable, SERVERS / "chats.py", router.port, *arguments, env={"no_proxy": "*"})
 
 
 @contextlib.contextmanager

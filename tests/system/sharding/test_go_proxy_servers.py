@@ -3,7 +3,6 @@
 
 import collections
 import contextlib
-import fcntl
 import json
 import os
 import re
@@ -22,21 +21,15 @@ pytestmark = pytest.mark.unsanitized
 
 EXAMPLE = TOP / "client/examples/hocuspocus"
 GUIDE = (TOP / "docs/guides/existing-servers.md").read_text()
-NODE = TOP / "build/node"
 PAUSE_S = 3  # of traffic between two changes
 
 
 @pytest.fixture
 def program(cluster, monkeypatch, tmp_path_factory):
-    """Also puts it and Node into the PATH, and the scripts and their packages into the cluster's directory."""
+    """Also puts it into the PATH, and the scripts and their packages into the cluster's directory."""
     program = build_proxy(tmp_path_factory.getbasetemp())
-    monkeypatch.setenv("PATH", f"{program.parent}:{NODE}/bin", prepend=":")
-    NODE.parent.mkdir(exist_ok=True)
-    with NODE.with_suffix(".lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (NODE / "bin/node").exists():  # Debian's is too old
-            need("micromamba")
-            run("micromamba", "create", "-q", "-y", "-p", NODE, "-c", "conda-forge", "nodejs=26.10.0", timeout=1800)
+    monkeypatch.setenv("PATH", str(program.parent), prepend=":")
+    need("node", "npm")
     for directory in EXAMPLE, SERVERS:
         shutil.copytree(directory, cluster.dir, dirs_exist_ok=True)
     run("npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit", cwd=cluster.dir, timeout=600)
