@@ -37,7 +37,7 @@ ExecStop=ip addr del 10.0.0.1/32 dev lo
 def root(request, cluster, sandbox, packages):
     """In its /srv are the packages in first/, the same with a higher version in next/, and the static archives."""
     need("mmdebstrap", "systemd-nspawn")
-    debs = packages(f"*_{run('dpkg', '--print-architecture').stdout.strip()}.deb") + packages("*_all.deb")
+    debs = packages(f"*_{run('dpkg', '--print-architecture').stdout.strip()}.deb")
     archives, root = packages("*-linux-*.tar.gz"), cluster.dir / "root"
     cluster.defer(run, "rm", "-rf", "--one-file-system", root, timeout=600)
     run(
@@ -160,9 +160,6 @@ def safe_defaults(sh):
 def libraries(sh):
     program = re.search(r"(?s)```c\n(.*?)```", sh("cat /usr/share/doc/regfast/README.md"))[1]
     assert "web-1" in sh("cat >ask.c; tcc ask.c -o ask $(pkgconf --cflags --libs regfast); ./ask", input=program)
-    assert (
-        sh("python3", input='import regfast; print(regfast.Client("127.0.0.1").match("web", "alice").id)') == "web-1\n"
-    )
 
 
 def upgrade_under_load(sh):
@@ -246,7 +243,7 @@ def runbook(sh):
 def purge(sh):
     sh(
         f"{APT} purge --autoremove -oAPT::AutoRemove::{{Suggests,Recommends}}Important=false "
-        f"regfast regfast-registry regfast-proxy libregfast0 libregfast-dev python3-regfast {COMPILER}"
+        f"regfast regfast-registry regfast-proxy libregfast0.8 libregfast-dev {COMPILER}"
     )
     assert "registry" not in sh("cat /proc/[0-9]*/comm", code=None).splitlines()
     assert sh("systemctl list-units --all --no-legend 'regfast*'") == ""
@@ -350,7 +347,7 @@ def test_the_arm64_packages_find_their_libraries_in_debian_13(cluster, packages)
     need("mmdebstrap", "qemu-aarch64-static")
     root = cluster.dir / "root"
     cluster.defer(run, "rm", "-rf", "--one-file-system", root, timeout=600)
-    debs = packages("regfast*_arm64.deb") + packages("libregfast0_*_arm64.deb")
+    debs = packages("regfast*_arm64.deb") + packages("libregfast0.8_*_arm64.deb")
     run(
         "mmdebstrap",
         "--variant=extract",

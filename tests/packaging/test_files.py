@@ -35,13 +35,13 @@ def release(packages):
 def test_the_release_has_these_files_and_their_checksums(build, release):
     version = build.cache["CMAKE_PROJECT_VERSION"]
     endings = ["source.tar.gz", "site.tar.gz", "chart.tgz", "maven.tar.gz", "sbom.cdx.json"]
-    others = [f"python3-regfast_{version}_all.deb"]
+    others = []
     for processor, architecture in PROCESSORS.items():
         endings += f"linux-{processor}.tar.gz", f"image-{processor}.tar", f"py3-none-manylinux_{processor}.whl"
         others += f"regfast-proxy-{version}-{processor}.tar.gz", f"regfast-proxy-{version}-{processor}-image.tar"
         others += (
             f"{name}_{version}_{architecture}.deb"
-            for name in ("regfast", "regfast-proxy", "regfast-registry", "libregfast0", "libregfast-dev")
+            for name in ("regfast", "regfast-proxy", "regfast-registry", "libregfast0.8", "libregfast-dev")
         )
     names = {re.sub(r"manylinux_2_\d+", "manylinux", name) for name in checksums(release)}
     assert names == {*others, *(f"regfast-{version}-{ending}" for ending in endings)}
