@@ -42,15 +42,20 @@ def image(cluster, services, tmp_path):
         options = f"--root={storage}/root", f"--runroot={storage}/run", "--storage-driver=vfs"
         return run("buildah", *options, *arguments, timeout=SLOW_S).stdout.strip()
 
-    need("buildah")
+    need("buildah", "micromamba")
     storage = tmp_path / "buildah"
     container = buildah("from", "scratch")
     cluster.defer(shutil.rmtree, storage)
     buildah("copy", container, Debian(cluster, "trixie").root, "/")
+    buildah("config", "--env=PATH=/usr/local/bin:/usr/sbin:/usr/bin", container)
     buildah("commit", container, "base")
+    container = buildah("from", "scratch")
+    buildah("copy", container, shutil.which("micromamba"), "/bin/micromamba")
+    buildah("commit", container, "micromamba")
 
     name, build = services["registry"]["image"], services["registry"]["build"]
-    options = "--isolation=chroot", "--build-arg=BASE=localhost/base", f"--tag={name}"
+    images = "--build-arg=BASE=localhost/base", "--build-arg=MICROMAMBA=localhost/micromamba"
+    options = "--isolation=chroot", *images, f"--tag={name}"
     buildah("build", *options, f"--file={build['context']}/{build['dockerfile']}", build["context"])
     buildah("push", name, f"docker-archive:{tmp_path}/image.tar:{name}")
     return tmp_path / "image.tar"
