@@ -27,10 +27,13 @@ has_java()
         ((BASH_REMATCH[1] >= 25 && BASH_REMATCH[4] >= 25 && BASH_REMATCH[2] * 100 + BASH_REMATCH[3] >= 310))
 }
 
-# create_environment DIRECTORY PACKAGE...
+# create_environment DIRECTORY PACKAGE...: micromamba's --quiet would hide its errors too.
 create_environment()
 {
-    rm -rf "$1" && micromamba create -q -y -p "$1" --override-channels -c conda-forge "${@:2}"
+    rm -rf "$1"
+    micromamba create -y -p "$1" --override-channels -c conda-forge "${@:2}" &>"$1.log" && return
+    tail "$1.log" >&2
+    return 1
 }
 
 # link_programs PATH...: an environment also has programs such as openssl, so its bin/ must not be in the PATH.
