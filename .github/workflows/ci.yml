@@ -32,7 +32,7 @@ jobs:
         with:
           fetch-depth: 0 # clang-tidy reads the files that changed
           persist-credentials: false
-      # tools/test installs the JDK and Maven with it.
+      # tools/test installs GCC, CMake, Python, Node.js and Java with it.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -29,7 +29,7 @@ jobs:
         with:
           fetch-depth: 0 # The tests of upgrades build earlier releases.
           persist-credentials: false
-      # tools/test installs the JDK, Maven, Kubernetes and the newest proxies with it.
+      # tools/test installs the toolchain, Kubernetes and the newest proxies with it.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

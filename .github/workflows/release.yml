@@ -29,7 +29,7 @@ jobs:
           go-version: ${{ env.GO_RELEASE }}
           check-latest: true
           cache: false
-      # tools/release installs the JDK and Maven with it.
+      # tools/release installs GCC, CMake, Python and Java with it.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 # pip runs this file through scikit-build-core. It builds libregfast into the Python package.
-cmake_minimum_required(VERSION 3.25...4.4)
+cmake_minimum_required(VERSION 4.4)
 project(regfast_python LANGUAGES C)
 set(RF_BUNDLED_LICENCES "" CACHE STRING "The licence files of the libraries that are linked statically")
 

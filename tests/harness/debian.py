@@ -91,6 +91,16 @@ class Debian:
         run("xargs", "-0", "cp", "--parents", "-t", target, input=sources, cwd=TOP)
         run("chroot", self.root, "chown", "-R", user, CLONE)
 
+    def add_micromamba(self):
+        need("micromamba")
+        shutil.copy(shutil.which("micromamba"), self.root / "usr/local/bin")
+
+    def add_toolchain(self):
+        """Puts GCC, CMake and Python into the PATH, and leaves no means to download them again. It needs the clone."""
+        self.add_micromamba()
+        self.run("tools/install-toolchain /opt/toolchain; ln -s /opt/toolchain/bin/* /usr/local/bin", "root")
+        (self.root / "usr/local/bin/micromamba").unlink()
+
     @property
     def prefix(self):
         """Starts a command in the clone, as root. It also sees the test's directory."""

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A new user follows the README and the Python guide, in a bare Debian 13. The times are printed."""
+"""A new user follows the README and the Python guide, in a bare Debian 13 with the toolchain. The times are printed."""
 
 import re
 import resource
@@ -27,6 +27,7 @@ def cpu_seconds():
 def debian(cluster):
     debian = Debian(cluster, "trixie")
     debian.add_clone()
+    debian.add_toolchain()
     return debian
 
 

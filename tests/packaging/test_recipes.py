@@ -123,6 +123,7 @@ def test_a_release_needs_the_tag_of_its_version_and_unchanged_files(build, tmp_p
         "LICENSE",
         "tools/release",
         "tools/common.sh",
+        "tools/toolchain.sh",
         "tools/packaging/archive.sh",
         tmp_path,
         cwd=TOP,

@@ -74,7 +74,7 @@ def test_fetch_content_builds_only_the_library_and_leaves_the_parent_alone(build
     (tmp_path / "third_party").mkdir()
     (tmp_path / "third_party/regfast").symlink_to(TOP)
     shutil.copy(TOP / "tests/system/library/uses.c", tmp_path)
-    parent = "cmake_minimum_required(VERSION 3.25)\nproject(app C)\ninclude(CTest)\nadd_executable(app uses.c)\n"
+    parent = "cmake_minimum_required(VERSION 4.4)\nproject(app C)\ninclude(CTest)\nadd_executable(app uses.c)\n"
     (tmp_path / "CMakeLists.txt").write_text(parent)
     configure(tmp_path, binary, "-DCMAKE_EXPORT_COMPILE_COMMANDS=ON")
     before = settings()
@@ -102,14 +102,14 @@ def test_fetch_content_builds_only_the_library_and_leaves_the_parent_alone(build
     [
         ("gcc", "-DCMAKE_INTERPROCEDURAL_OPTIMIZATION=ON"),
         ("gcc", "-DCMAKE_C_FLAGS=-flto=auto -ffat-lto-objects"),
-        ("clang", "-DCMAKE_C_FLAGS=-flto"),
+        ("clang-22", "-DCMAKE_C_FLAGS=-flto"),
     ],
     ids=["cmake", "fat_objects", "clang"],
 )
 def test_the_static_library_links_with_link_time_optimization(build, tmp_path, compiler, option):
     binary = tmp_path / "build"
     (tmp_path / "CMakeLists.txt").write_text(f"""
-        cmake_minimum_required(VERSION 3.25)
+        cmake_minimum_required(VERSION 4.4)
         project(app C)
         add_subdirectory("{TOP}" regfast)
         add_executable(app "{TOP}/tests/system/library/uses.c")

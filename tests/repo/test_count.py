@@ -26,7 +26,7 @@ def report(tmp_path):
         for directory in "ran", "tests":
             (tmp_path / directory).mkdir()
         (tmp_path / "CMakeLists.txt").write_text(
-            f'cmake_minimum_required(VERSION 3.25)\nproject(p NONE)\ninclude(CTest)\nset(RF_SANITIZE "" CACHE STRING "")\n'
+            f'cmake_minimum_required(VERSION 4.4)\nproject(p NONE)\ninclude(CTest)\nset(RF_SANITIZE "" CACHE STRING "")\n'
             f'set(late "{LATE}")\n{cmake}'
         )
         run("cmake", "-G", "Ninja", "-B", "build/p", cwd=tmp_path)

@@ -102,6 +102,37 @@ def test_an_old_jdk_or_maven_needs_micromamba(tmp_path, javac, maven, jdk_of_mav
     assert re.search("(?s)JDK 25 with Maven 3.10.*micromamba", output) if code else output == ""
 
 
+@pytest.mark.parametrize(
+    "gcc, cmake, python, node, missing",
+    [
+        ("16.1.0", "4.4.0", "3.15.0", "v26.0.0", None),
+        ("17.0.1", "5.0.0", "4.0.0", "v28.1.0", None),
+        ("12.2.0", "3.25.1", "3.11.2", "v18.19.0", "GCC 16, CMake 4.4, Python 3.15, Node.js 26"),
+        ("16.1.0", "4.3.9", "3.9.20", "v26.0.0", "CMake 4.4, Python 3.15"),
+        ("", "4.4.0", "3.15.0", "v26.0.0", "GCC 16"),
+    ],
+)
+def test_one_message_names_each_old_program_of_the_toolchain(tmp_path, gcc, cmake, python, node, missing):
+    output = shell(
+        f"""PATH={tmp_path} toolchain_dir={tmp_path}
+        gcc() {{ echo {gcc}; }}; cmake() {{ echo cmake version {cmake}; }}
+        python3() {{ echo Python {python}; }}; node() {{ echo {node}; }}
+        use_toolchain gcc cmake python node""",
+        2 if missing else 0,
+    )
+    assert re.fullmatch(f"(?s)bash: missing or too old: {missing}.\n.*micromamba.*" if missing else "", output)
+
+
+def test_a_failed_download_shows_the_error_of_micromamba(tmp_path):
+    output = shell(
+        f"""toolchain_dir={tmp_path}; cmake() {{ false; }}; install_packages() {{ :; }}
+        micromamba() {{ echo no route to host; false; }}
+        use_toolchain cmake""",
+        2,
+    )
+    assert "no route to host" in output and "could not install CMake 4.4" in output
+
+
 def test_without_apt_the_probes_find_what_this_build_has_used():
     assert shell('package_manager() { echo dnf; }; install_packages "$build_needs"') == ""
 

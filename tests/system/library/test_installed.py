@@ -23,7 +23,7 @@ class Installation:
     def __init__(self, build, directory):
         self.cmake = build.cache["CMAKE_COMMAND"]
         self.cc = build.cache["CMAKE_C_COMPILER"]
-        self.cxx = "clang++" if "clang" in Path(self.cc).name else "g++"
+        self.cxx = "clang++-22" if "clang" in Path(self.cc).name else "g++"
         self.flags = [
             *WARNINGS,
             *build.coverage_flags,

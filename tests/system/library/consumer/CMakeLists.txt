@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 # A user's project: the same program in C and C++, with the shared library and with the static one.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(consumer LANGUAGES C CXX)
 set(VERSION_WANTED 0.1 CACHE STRING "Of libregfast")
 find_package(Regfast ${VERSION_WANTED} REQUIRED)
