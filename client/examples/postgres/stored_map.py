@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A map whose values are in a database, and are cached at the owners of their keys. Copy this file into your service.
 
-It needs Python 3.11, the package cachetools, and a database with a conditional write. carts.py uses it with PostgreSQL,
+It needs the package cachetools, and a database with a conditional write. carts.py uses it with PostgreSQL,
 and docs/guides/fencing.md explains why it loses no acknowledged write.
 """
 

@@ -18,8 +18,8 @@ For frequent lookups, keep a local copy of the group, which needs no network rou
 Use regfast.register to make a server a member of a group, and regfast.AsyncClient with asyncio.
 
 A key is bytes or str; a str is encoded as UTF-8. Failed calls raise regfast.Error. pip installs
-libregfast inside the package; the Debian package uses the system's copy. To use a different one,
-set the environment variable REGFAST_LIBRARY to its path.
+libregfast inside the package. To use a different one, set the environment variable
+REGFAST_LIBRARY to its path.
 """
 
 from . import _log  # noqa: F401 (it passes the library's warnings to the logger)

@@ -4,7 +4,7 @@
 from dataclasses import dataclass
 
 from ._library import RefusedError
-from ._values import Member, MemberList, WatchState, tuple_of
+from ._values import Member, MemberList, WatchState
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,9 +32,9 @@ def change_of(
         return None
     return Change(
         members,
-        joined=tuple_of(m for m in new.values() if m.id not in old),
-        changed=tuple_of(m for m in new.values() if old.get(m.id, m) != m),
-        gone=tuple_of(m for m in old.values() if m.id not in new),
+        joined=tuple(m for m in new.values() if m.id not in old),
+        changed=tuple(m for m in new.values() if old.get(m.id, m) != m),
+        gone=tuple(m for m in old.values() if m.id not in new),
         is_stale=is_stale,
         is_alone=is_alone,
         refusal=refusal,

@@ -14,7 +14,6 @@ from ._library import FilePath, Registries, bytes_of, call, key_of, lib, registr
 from ._library import secret_of, strings_of, text_of
 from ._values import Choice, ClusterState, Group, GroupList, MemberList, Owner
 from ._values import c_keys_of, choice_of, entries_of, match_options_of, member_list_of, owner_of, owners_of_count
-from ._values import tuple_of
 from ._watch import Watch
 
 CALL_TIMEOUT_S = 3.0  # the default of the library
@@ -211,7 +210,7 @@ class Client:
         try:
             self._call("regfast_groups", ctypes.byref(c_list))
             read = c_list.contents
-            groups = tuple_of(
+            groups = tuple(
                 Group(
                     text_of(g.name),
                     g.members_count,

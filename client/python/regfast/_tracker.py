@@ -16,7 +16,7 @@ from typing import Any, Protocol, Self
 
 from . import _library
 from ._library import bytes_of, call, error_of, key_of, lib, local, text_of
-from ._values import entries_of, tuple_of
+from ._values import entries_of
 
 SLICE_S = 0.5  # a wait notices within this time that the tracker was closed
 
@@ -52,8 +52,8 @@ class Moves:
 
     def _read(self) -> Self:
         read = self._handle.contents
-        self.lost = tuple_of(map(move_of, entries_of(read.lost, read.lost_count)))
-        self.gained = tuple_of(map(move_of, entries_of(read.gained, read.gained_count)))
+        self.lost = tuple(map(move_of, entries_of(read.lost, read.lost_count)))
+        self.gained = tuple(map(move_of, entries_of(read.gained, read.gained_count)))
         self.is_current = bool(read.is_current)
         self.was_stale = bool(read.was_stale)
         self.fencing_token: int | None = read.fencing_token or None

@@ -5,12 +5,11 @@ import ctypes
 import enum
 import functools
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Self
 
 from . import _library
-from ._guard import T
 from ._library import bytes_of, key_of, text_of
 
 
@@ -210,12 +209,6 @@ def entries_of(pointers: Any, count: int) -> list[Any]:
     return [pointer.contents for pointer in pointers[:count]]
 
 
-def tuple_of(items: Iterable[T]) -> tuple[T, ...]:
-    """CPython 3.11 builds a tuple from an iterator by resizing it. Each such tuple later adds an entry to a free list,
-    and the process grows by some MiB in all. A tuple that is built from a list reuses an entry."""
-    return tuple(list(items))
-
-
 def owner_of(owner: _library.COwner) -> Owner:
     return Owner(text_of(owner.id), text_of(owner.addr), owner.version, owner.fencing_token or None)
 
@@ -237,9 +230,8 @@ class Owners(dict[tuple[bytes, bytes, int, int], Owner]):
 def member_of(m: _library.CMember) -> Member:
     pins = m.pins or b""
     return Member(
-        # With exactly 20 keywords, each call would add a tuple to a free list that CPython 3.11 never uses.
-        text_of(m.id),
-        text_of(m.addr),
+        id=text_of(m.id),
+        addr=text_of(m.addr),
         weight=m.weight,
         state=MemberState._of(m.state),
         health=Health._of(m.health),
@@ -256,14 +248,14 @@ def member_of(m: _library.CMember) -> Member:
         failure=Failure._of(m.failure) if m.health else None,
         load=m.load,
         disabled_points=text_of(m.disabled_points) if m.disabled_points else None,
-        pins=tuple_of(int(pins[at : at + 16], 16) for at in range(0, len(pins), 16)),
+        pins=tuple(int(pins[at : at + 16], 16) for at in range(0, len(pins), 16)),
         marked_weight=m.marked_weight or None,
     )
 
 
 def member_list_of(c_list: "ctypes._Pointer[_library.CMemberList]") -> MemberList:
     read = c_list.contents
-    members = tuple_of(map(member_of, entries_of(read.members, read.count)))
+    members = tuple(map(member_of, entries_of(read.members, read.count)))
     return MemberList(
         read.version,
         read.digest,

@@ -31,7 +31,7 @@ FORK_POLL_MS = 2
 PACE_PERIOD = 5
 PACE_BURST_S = 0.025
 PACE_MAX_S = 0.5
-HAS_GIL = getattr(sys, "_is_gil_enabled", lambda: True)()
+HAS_GIL = sys._is_gil_enabled()
 SIZES = tuple(ctypes.c_size_t(size) for size in range(256))
 
 

@@ -15,38 +15,32 @@ REPEAT_DELAY_S = 0.01
 
 
 class Calls:
-    """Calls of the server that can be interrupted. Unlike asyncio.timeout in Python 3.11.2, this also works in a task
-    that has caught an earlier cancellation."""
+    """Calls of the server that can be interrupted."""
 
     def __init__(self) -> None:
         self.is_interrupted = False
-        self._tasks: set[asyncio.Task[Any]] = set()
+        self._timeouts: set[asyncio.Timeout] = set()
 
     async def run(self, function: Callable[..., Awaitable[Any]], *arguments: object) -> Any:
         """Raises CutShortError if `interrupt` is called before or during the call."""
         if self.is_interrupted:
             raise CutShortError
-        task = asyncio.current_task()
-        assert task is not None
-        earlier_cancellations = task.cancelling()
-        self._tasks.add(task)
+        timeout = asyncio.timeout(None)
+        self._timeouts.add(timeout)
         try:
-            return await function(*arguments)
-        except asyncio.CancelledError:
-            if not self.is_interrupted or task.cancelling() > earlier_cancellations + 1:
+            async with timeout:
+                return await function(*arguments)
+        except TimeoutError:
+            if not timeout.expired():
                 raise
             raise CutShortError from None
         finally:
-            self._tasks.discard(task)
-            if self.is_interrupted:
-                task.uncancel()
+            self._timeouts.discard(timeout)
 
     def interrupt(self) -> None:
-        if self.is_interrupted:
-            return
         self.is_interrupted = True
-        for task in self._tasks:
-            task.cancel()
+        while self._timeouts:
+            self._timeouts.pop().reschedule(0)
 
 
 class WebSocket(Request):

@@ -253,7 +253,7 @@ def test_a_room_works_after_it_has_moved_away_and_returned(rooms):
 
 @pytest.mark.parametrize("count", [10, pytest.param(200, marks=pytest.mark.extended)])
 def test_a_member_with_busy_websockets_stops_without_a_loss(rooms, count):
-    """In Python 3.11, wait_for drops a cancellation that coincides with a message."""
+    """An interruption that coincides with a message must not get lost."""
     clients = {key: rooms.enter(key) for key in (f"/limited/{number}" for number in range(count))}
     acknowledged = dict.fromkeys(clients, 0)
 
