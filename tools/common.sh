@@ -256,9 +256,13 @@ build_preset()
         build+=(--target "$@")
     fi
     say "$preset: configuring"
-    if ! "${configure[@]}" >"$build_dir.configure.log" 2>&1 </dev/null; then
-        cat "$build_dir.configure.log"
-        return 1
+    local log=$build_dir.configure.log
+    # The cache may name an older toolchain. And when CMake notices another compiler, it forgets the preset's variables.
+    if ! "${configure[@]}" &>"$log" </dev/null || grep -q 'require your cache to be deleted' "$log"; then
+        "${configure[@]}" --fresh &>"$log" </dev/null || {
+            cat "$log"
+            return 1
+        }
     fi
     say "$preset: building"
     if [[ -t 1 ]]; then

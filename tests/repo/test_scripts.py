@@ -2,6 +2,7 @@
 """Usage of tools/test, tools/demo and tools/release, and how they install packages."""
 
 import re
+import shutil
 
 import pytest
 from harness import TOP, need, run
@@ -131,6 +132,15 @@ def test_a_failed_download_shows_the_error_of_micromamba(tmp_path):
         2,
     )
     assert "no route to host" in output and "could not install CMake 4.4" in output
+
+
+def test_a_preset_keeps_its_variables_when_the_compiler_changes(tmp_path):
+    (tmp_path / "CMakeLists.txt").write_text("cmake_minimum_required(VERSION 4.4)\nproject(p C)\n")
+    shutil.copy(TOP / "CMakePresets.json", tmp_path)
+    (tmp_path / "gcc").symlink_to(shutil.which("gcc"))
+    shell(f"cd {tmp_path}; build_preset asan build/asan && PATH={tmp_path}:$PATH build_preset asan build/asan")
+    cache = (tmp_path / "build/asan/CMakeCache.txt").read_text()
+    assert f"={tmp_path}/gcc\n" in cache and re.search(r"RF_SANITIZE:\w+=address", cache)
 
 
 def test_without_apt_the_probes_find_what_this_build_has_used():
