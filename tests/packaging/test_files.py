@@ -53,6 +53,13 @@ def test_lintian_accepts_the_debian_packages(packages):
     run("lintian", "--fail-on", "error", *packages("*.deb"), timeout=1200)
 
 
+def test_the_library_installs_beside_that_of_another_minor_version(packages):
+    for deb in packages("libregfast0.8_*.deb"):
+        files = re.findall(r"(?m)^[^d].* \./(\S+)", run("dpkg-deb", "--contents", deb).stdout)
+        assert files and all(re.search(r"/libregfast(\.so\.0\.8$|0\.8/)", path) for path in files), files
+        assert run("dpkg-deb", "--field", deb, "Conflicts", "Breaks", "Replaces").stdout == ""
+
+
 def test_helm_accepts_the_chart(packages):
     need("helm")
     run("helm", "lint", "--strict", "--kube-version", "1.30.0", *packages("*-chart.tgz"))
