@@ -260,6 +260,7 @@ part_builds()
     count_step compatibility-tools tests/compatibility/install-tools
     resumable count_step java test_java
     resumable count_step ruff check_python
+    resumable count_step eslint tools/eslint/run
     build_presets release asan tsan fuzz dev || return
     resumable programs release -LE '^(full|interop)$'
     resumable system release 'not full'
