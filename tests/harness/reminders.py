@@ -99,7 +99,7 @@ def exchange(addr, method, path):
             return response.status, response.read()
         except ConnectionRefusedError:
             return 0, None
-        except (ConnectionError, http.client.HTTPException):
+        except ConnectionError, http.client.HTTPException:
             return None, None
 
 

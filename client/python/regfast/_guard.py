@@ -21,7 +21,7 @@ class HasLocks(Protocol):
         """Resets locks in a forked child, where the parent's other threads do not exist."""
 
 
-_having_locks: "weakref.WeakSet[HasLocks]" = weakref.WeakSet()
+_having_locks: weakref.WeakSet[HasLocks] = weakref.WeakSet()
 
 
 def renew_in_children(owner: HasLocks) -> None:

@@ -84,4 +84,4 @@ class Meter:
 
 
 # The leased members of this process by group and id, for the middleware.
-meters: "weakref.WeakValueDictionary[tuple[str, str], Meter]" = weakref.WeakValueDictionary()
+meters: weakref.WeakValueDictionary[tuple[str, str], Meter] = weakref.WeakValueDictionary()

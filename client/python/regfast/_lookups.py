@@ -32,7 +32,7 @@ class Lookup:
     submit: Callable[..., int]
     arguments: tuple[object, ...]  # the last one receives the answer, even after a cancellation
     started: float
-    future: "asyncio.Future[Error | None]"  # an error is a result, since nobody may be waiting
+    future: asyncio.Future[Error | None]  # an error is a result, since nobody may be waiting
 
     def finish(self, error: Error | None) -> None:
         """Any thread may call it."""
@@ -102,7 +102,7 @@ class Lookups:
         with self._lock:
             self._waiting.pop(id(lookup), None)
 
-    def _attach(self, loop: asyncio.AbstractEventLoop) -> "Poller":
+    def _attach(self, loop: asyncio.AbstractEventLoop) -> Poller:
         code = local.regfast_process(self._handle, self._errbuf, ERROR_SIZE)  # a child gets its descriptor
         if code < 0:
             raise error_of(code, text_of(self._errbuf.value))

@@ -85,8 +85,8 @@ class Moves:
 class TrackerOwner(Protocol):
     """The part of a Watch that a Tracker uses."""
 
-    _lock: "threading.RLock"
-    _trackers: set["Tracker"]
+    _lock: threading.RLock
+    _trackers: set[Tracker]
 
     def _run(self, function: Callable[..., Any], *arguments: object) -> Any: ...
 

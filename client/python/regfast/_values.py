@@ -253,7 +253,7 @@ def member_of(m: _library.CMember) -> Member:
     )
 
 
-def member_list_of(c_list: "ctypes._Pointer[_library.CMemberList]") -> MemberList:
+def member_list_of(c_list: ctypes._Pointer[_library.CMemberList]) -> MemberList:
     read = c_list.contents
     members = tuple(map(member_of, entries_of(read.members, read.count)))
     return MemberList(
@@ -273,7 +273,7 @@ def choice_of(id: bytes, addr: bytes, zone: bytes, is_owner: int) -> Choice:
 
 
 @functools.lru_cache(maxsize=256)
-def match_options_of(zone: str | None, spread: bool, cost: int | None) -> "ctypes._Pointer[_library.CMatchOptions]":
+def match_options_of(zone: str | None, spread: bool, cost: int | None) -> ctypes._Pointer[_library.CMatchOptions]:
     name = b"" if zone is None else bytes_of(zone, "zone")
     if len(name) >= _library.NAME_SIZE:
         raise ValueError(f"zone {zone!r}: expected at most 255 bytes")
@@ -286,12 +286,12 @@ def match_options_of(zone: str | None, spread: bool, cost: int | None) -> "ctype
     return ctypes.pointer(_library.CMatchOptions(ctypes.sizeof(_library.CMatchOptions), name, bool(spread), cost or 0))
 
 
-def owners_of_count(count: int) -> "ctypes.Array[_library.COwner]":
+def owners_of_count(count: int) -> ctypes.Array[_library.COwner]:
     """An array for `count` owners. The library rejects a `count` that is out of range."""
     return (_library.COwner * min(max(count, 1), _library.OWNERS_MAX))()
 
 
-def c_keys_of(keys: Sequence[bytes | str]) -> "ctypes.Array[_library.CKey]":
+def c_keys_of(keys: Sequence[bytes | str]) -> ctypes.Array[_library.CKey]:
     """The array also keeps the keys' bytes alive."""
     if isinstance(keys, str):
         raise TypeError("expected several keys, and this is one: a str")

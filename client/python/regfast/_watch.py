@@ -68,7 +68,7 @@ class WatchOwner(Protocol):
     _guard: Guard
     _is_background: bool
     _call_timeout: float
-    _watches: set["Watch"]
+    _watches: set[Watch]
 
     def _run(self, function: Callable[..., T], *arguments: object) -> T: ...
 
@@ -196,7 +196,7 @@ class Watch:
     def _end(self) -> None:
         try:
             self._client._guard.run(self._stop)
-        except (ValueError, RuntimeError):
+        except ValueError, RuntimeError:
             pass  # the client is closed or was interrupted; the watch ends with it
 
     def _stop(self) -> None:

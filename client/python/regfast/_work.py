@@ -21,7 +21,7 @@ from ._threads import running_loop
 
 RESTART_DELAY_S = 1.0
 
-current_work: ContextVar["Work | None"] = ContextVar("regfast.work", default=None)
+current_work: ContextVar[Work | None] = ContextVar("regfast.work", default=None)
 
 
 class Work(Permit):

@@ -42,7 +42,7 @@ def owners(registry):
 def instant():
     """A time at which no change happens."""
     time.sleep(0.003)
-    now = datetime.datetime.now(datetime.timezone.utc)
+    now = datetime.datetime.now(datetime.UTC)
     time.sleep(0.003)
     return now
 

@@ -44,7 +44,7 @@ def request(host, registry, method, path, body=None, timeout=1.4):
             response = connection.getresponse()
             response.json = json.loads(response.read())
             return response
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return None
 
 

@@ -43,7 +43,7 @@ class Sidecars:
     def is_served(self, group, key):
         try:
             status, text = request(ROUTER_PORTS[group], "GET", f"/?key={key}", host=self.host, timeout=0.5)
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             status = None
         self.outcomes["served" if status == 200 else "failed"] += 1
         if status == 200 and text != group:

@@ -89,7 +89,7 @@ class Rooms:
     async def serve(self, socket):
         try:
             await getattr(self, socket.path_params["handler"])(socket)
-        except (self.fastapi.WebSocketDisconnect, OSError):  # Only later versions of Starlette convert the OSError.
+        except self.fastapi.WebSocketDisconnect, OSError:  # Only later versions of Starlette convert the OSError.
             await asyncio.sleep(0.05)
             await self.write(socket, "left")
 

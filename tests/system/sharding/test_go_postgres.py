@@ -79,7 +79,7 @@ def request(host, method, path, body=""):
             reply = response.read().decode()
             was_canceled = response.status == 503 and "the request was canceled" in reply
             return 500 if was_canceled else response.status, reply
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return 500, ""
 
 

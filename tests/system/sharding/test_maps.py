@@ -203,7 +203,7 @@ def try_to_append(member, key, text):
     try:
         with contextlib.closing(begin_request(member, "POST", key, text)) as connection:
             return connection.getresponse().status == 200
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return False
 
 

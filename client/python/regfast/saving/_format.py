@@ -136,7 +136,7 @@ def parse_line(line: bytes) -> Block | None:
         fields = json.loads(line)
         key = fields["key"].encode(errors="surrogateescape")
         return Block([key], [base64.b64decode(fields["value"], validate=True)], bool(fields["in_doubt"]))
-    except (ValueError, LookupError, TypeError, AttributeError):
+    except ValueError, LookupError, TypeError, AttributeError:
         return None
 
 

@@ -79,6 +79,6 @@ class Locks:
     def _set(self, lock: int, mode: int) -> bool:
         try:
             fcntl.fcntl(self._file, fcntl.F_OFD_SETLK, FLOCK.pack(mode, os.SEEK_SET, lock, 1, 0))
-        except (BlockingIOError, PermissionError):
+        except BlockingIOError, PermissionError:
             return False
         return True

@@ -95,7 +95,7 @@ def answer(member, command, *arguments):
         return getattr(member, command.replace("-", "_"))(*arguments) or ""
     except regfast.Error as error:
         return f"error {ERRORS.get(error.name, error)}"
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return "error invalid"
 
 
