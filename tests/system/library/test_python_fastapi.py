@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """ASGIMiddleware within FastAPI."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools
