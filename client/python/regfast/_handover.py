@@ -27,7 +27,7 @@ class Transfer:
     that leave the callback. The task of an `async def` callback is canceled then too.
     """
 
-    def __init__(self, handle: ctypes._Pointer[_library.CTransfer]) -> None:
+    def __init__(self, handle: "ctypes._Pointer[_library.CTransfer]") -> None:  # noqa: UP037
         self._handle: Any = handle
         self._lock = threading.Lock()  # the callback may pass the transfer to other threads
         self.id = text_of(handle.contents.id)
@@ -59,7 +59,7 @@ class Sender:
         self._loop = running_loop()
         self.callback: Any = _library.HandoverSend(self._call)
 
-    def _call(self, _context: int | None, handle: ctypes._Pointer[_library.CTransfer]) -> int:
+    def _call(self, _context: int | None, handle: "ctypes._Pointer[_library.CTransfer]") -> int:  # noqa: UP037
         self.thread = threading.get_ident()
         transfer = Transfer(handle)
         try:

@@ -253,7 +253,7 @@ def member_of(m: _library.CMember) -> Member:
     )
 
 
-def member_list_of(c_list: ctypes._Pointer[_library.CMemberList]) -> MemberList:
+def member_list_of(c_list: "ctypes._Pointer[_library.CMemberList]") -> MemberList:  # noqa: UP037
     read = c_list.contents
     members = tuple(map(member_of, entries_of(read.members, read.count)))
     return MemberList(
@@ -273,7 +273,7 @@ def choice_of(id: bytes, addr: bytes, zone: bytes, is_owner: int) -> Choice:
 
 
 @functools.lru_cache(maxsize=256)
-def match_options_of(zone: str | None, spread: bool, cost: int | None) -> ctypes._Pointer[_library.CMatchOptions]:
+def match_options_of(zone: str | None, spread: bool, cost: int | None) -> "ctypes._Pointer[_library.CMatchOptions]":  # noqa: UP037
     name = b"" if zone is None else bytes_of(zone, "zone")
     if len(name) >= _library.NAME_SIZE:
         raise ValueError(f"zone {zone!r}: expected at most 255 bytes")

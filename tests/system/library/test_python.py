@@ -8,10 +8,12 @@ import ctypes
 import dis
 import functools
 import gc
+import importlib
 import inspect
 import itertools
 import os
 import pickle
+import pkgutil
 import re
 import signal
 import sys
@@ -715,6 +717,19 @@ def test_all_asynchronous_calls_fail_over_to_a_discovered_registry(regfast, clus
 
 
 # ---- Types ----
+
+
+def test_all_annotations_can_be_evaluated(regfast):
+    """inspect.signature and mock.create_autospec do that. Some types, such as ctypes._Pointer, are generic only in mypy."""
+    for found in pkgutil.walk_packages(regfast.__path__, "regfast."):
+        if found.name.endswith("__main__"):
+            continue
+        module = importlib.import_module(found.name)
+        for value in vars(module).values():
+            if getattr(value, "__module__", None) == found.name:
+                for each in value, *(vars(value).values() if inspect.isclass(value) else ()):
+                    if inspect.isfunction(each) or inspect.isclass(each):
+                        inspect.get_annotations(each)
 
 
 def test_mypy_accepts_the_module_and_finds_wrong_arguments(tmp_path):
