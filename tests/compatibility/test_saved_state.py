@@ -87,7 +87,7 @@ def test_no_recording_is_missing():
 
 @pytest.mark.parametrize("state", [*states_with("data"), DOWNGRADE], indirect=True)
 @pytest.mark.parametrize("is_damaged", [False, True], ids=["intact", "damaged"])
-def test_the_data_directory(build, cluster, state, is_damaged):
+def test_the_data_directory(cluster, state, is_damaged):
     """The damaged copy shows that each check depends on its file."""
     data, mirrors = (shutil.copytree(state / "data", cluster.dir / name) for name in ("data", "mirrors"))
     files = set(FILES) - ({"etcd_import.log"} if state.name == "state-before-0.1.0" else set())
@@ -96,8 +96,7 @@ def test_the_data_directory(build, cluster, state, is_damaged):
         path.write_bytes(path.read_bytes()[::-1])
     registry, expected = start(cluster, state, "-data-dir", data)
     away = f"http://127.0.0.1:{cluster.reserve_port()}"
-    imports = IMPORT if cluster.build is build else IMPORT[:2]  # Release 0.6.0 has no -lease-store.
-    mirror, _ = start(cluster, state, "-data-dir", mirrors, "-etcd", away, *imports, "-kubernetes", away)
+    mirror, _ = start(cluster, state, "-data-dir", mirrors, "-etcd", away, *IMPORT, "-kubernetes", away)
 
     def files_in_use():
         return {

@@ -10,7 +10,7 @@ from .cluster import TOP, Build
 from .process import run
 
 COMMITS = {"0.6.0": "8a26f9e0", "0.7.0": "4f940241"}
-PREVIOUS = "0.6.0"
+PREVIOUS = "0.7.0"
 
 
 @functools.cache

@@ -20,7 +20,6 @@ from .releases import PREVIOUS, previous_build, release_tree
 KEYS = [f"key-{number}" for number in range(50)]
 CLOSED = "127.0.0.1:1"  # so a registry takes any connection that it wrongly misses for a crash
 TTL = 10
-DEFAULT_WEIGHTS = {"v2": 1000, "crc32": 10000}
 
 
 class Registries:
@@ -69,25 +68,6 @@ class Registries:
         )
 
 
-def keep_present_weights(build, registry, group, default=None, skipped=(), drained=None):
-    """Sets the present weight of each member with the command of a build, and returns {id: the weight that it has set}.
-
-    It leaves out the members that have the weight `default`, and the ids in `skipped`. `drained` has the weights that
-    drained members have when they run.
-    """
-
-    def regfast(*arguments):
-        env = registry.secure.variables() if registry.secure else None
-        return run(build.regfast, "-s", registry.addr, *arguments, env=env).stdout
-
-    rows = [line.split("\t") for line in regfast("members", group).splitlines()]
-    present = {name: int(weight) for name, _, weight, *_ in rows} | (drained or {})
-    weights = {name: weight for name, weight in present.items() if weight != default and name not in skipped}
-    for name, weight in weights.items():
-        regfast("weight", group, name, weight)
-    return weights
-
-
 class SerfGroup:
     """A group in the placement crc32, with a Serf agent for each way to give a weight or to leave it out."""
 
@@ -101,15 +81,12 @@ class SerfGroup:
         "none-2": [],
     }
 
-    def __init__(self, registries, name, default_weight):
-        """`default_weight` is what the present release of the registries gives to the agents without those tags."""
+    def __init__(self, registries, name):
         self._registries, self.name = registries, name
-        self.with_weight = {f"{name}-{kind}" for kind, tags in self.TAGS.items() if tags}
-        self._rpc_addrs = {}
         for kind, tags in self.TAGS.items():
             self._start_agent(f"{name}-{kind}", tags)
-        weights = 10000, 3000, 2000, 1000, default_weight, default_weight
-        self._weights = dict(zip(self._rpc_addrs, weights, strict=True))
+        weights = 10000, 3000, 2000, 1000, 10000, 10000
+        self._weights = {f"{name}-{kind}": weight for kind, weight in zip(self.TAGS, weights, strict=True)}
         self.await_weights()
         first = registries.all[0]
         assert first.get(f"/v1/groups/{name}")["placement"] == "crc32"
@@ -119,10 +96,9 @@ class SerfGroup:
     def _start_agent(self, name, tags):
         cluster = self._registries.cluster
         keyring = write_keyring(cluster.dir / f"{name}.keys", self._registries.secure.keyring.read_text())
-        self._rpc_addrs[name] = f"127.0.0.1:{cluster.reserve_port()}"
         cluster.serf(
             name,
-            *("-keyring-file", keyring, "-rpc-addr", self._rpc_addrs[name]),
+            *("-keyring-file", keyring),
             *(f"-tag={tag}" for tag in (f"group={self.name}", f"addr={CLOSED}", "placement=crc32", *tags)),
             *(f"-join={registry.gossip}" for registry in self._registries.all),
         )
@@ -136,17 +112,6 @@ class SerfGroup:
 
         for registry in self._registries.all:
             until_equal(lambda: weights_at(registry), self._weights, f"the weights of {self.name} at {registry.id}")
-
-    def state_weight(self, name):
-        """Gives an agent its present weight in both tags, and then removes the weight that an operator has set."""
-        weight = self._weights[name]
-        # The operator's weight hides both tags, so a third one shows when a registry has received them.
-        tags = f"replicas={weight}", f"weight={weight}", "stated=yes"
-        run("serf", "tags", "-rpc-addr", self._rpc_addrs[name], *(f"-set={tag}" for tag in tags))
-        for registry in self._registries.all:
-            until(lambda: "stated" in registry.members(self.name)[name].get("meta", {}), f"{registry.id} has the tags")
-        self._registries.all[0].regfast("unweight", self.name, name)
-        self.with_weight.add(name)
 
     def _look_up(self, number, has_ended):
         """Looks up keys at the address of one registry. Returns {each of its processes: the number of answers}."""

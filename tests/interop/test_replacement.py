@@ -15,11 +15,11 @@ import time
 import pytest
 from harness import assert_in_time, until, until_equal
 from harness.gossip import pack
-from harness.releases import release_tree
+from harness.releases import PREVIOUS, release_tree
 
 pytestmark = pytest.mark.realtime
 
-KINDS = ["serf", "regfast", pytest.param("0.6.0", marks=pytest.mark.full)]
+KINDS = ["serf", "regfast", pytest.param(PREVIOUS, marks=pytest.mark.full)]
 MEMBER_PORT = 8370
 ALIVE, DEAD = 4, 5  # types of memberlist's messages
 
@@ -270,7 +270,7 @@ def test_a_registry_does_not_yield_to_its_crashed_run(cluster, old_address):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("bystanders", ["regfast", "0.6.0"])
+@pytest.mark.parametrize("bystanders", ["regfast", PREVIOUS])
 def test_quick_restarts_of_serf_members(cluster, bystanders):
     """100 restarts among 20 agents, in bursts of four. The old addresses refuse connections or are silent, in turn."""
     site = Site(cluster, 3)

@@ -2,9 +2,8 @@
 """What every client library must do with exceptions and load: see docs/reference/rebalancing.md."""
 
 import pytest
-from harness import run, until
+from harness import until
 from harness.placements import exceptions
-from harness.releases import previous_build
 from scenarios import CLOSED, OPTIONS, SAMPLE, joined, keys_of, put, tracking, watching
 
 INTERVAL_MS, ONLY_REPORTS, LONG_HOLD_MS, SHORT_HOLD_MS = 100, 0, 3_600_000, 300
@@ -62,33 +61,19 @@ def test_vectors_with_exceptions(start, registry):
 
 
 @pytest.mark.data_dirs
-@pytest.mark.parametrize(
-    "release", ["this", pytest.param("previous", marks=[pytest.mark.full, pytest.mark.unsanitized])]
-)
-def test_exceptions_move_only_their_keys(start, cluster, release):
-    """A registry of 0.6 sends an empty reply before the first exception, which the library must skip."""
-
+def test_exceptions_move_only_their_keys(start, cluster):
     def await_moves(expected):
         moves = set()
         until(lambda: moves.update(driver.ask("moves").split()) or moves >= expected, "the moves are reported")
         assert moves == expected
 
-    def connections():
-        lines = run("ss", "-Htnp", "dst", registry.addr).stdout.splitlines()
-        return {line.split()[3] for line in lines if f"pid={driver.pid}," in line}
-
-    if release == "previous":
-        cluster.build = previous_build()
     registry = cluster.registry(*OPTIONS)
     for name in "ab":
         put(registry, name, instance=1)
     driver, plain = tracking(start(registry, env={"RF_HEARTBEAT_MS": 60000})), keys_of(registry, "a")
     pinned = next(key for key in SAMPLE if key.isalpha() and key.hex() in plain)
-    before = connections()
     registry.regfast("pin", "web", pinned.decode(), "b")
     await_moves({f"-{pinned.hex()}"})
-    if release == "previous":
-        assert before & connections(), "the library has reconnected"
     registry.regfast("unpin", "web", pinned.decode())
     await_moves({f"+{pinned.hex()}"})
     put(registry, "b", instance=1, load=600)

@@ -29,7 +29,7 @@ from harness.handover import INFINITE, Message, Peer, send
 from harness.java import counters_program
 from harness.proxy import NOTES, Proxies, build_proxy
 from harness.releases import PREVIOUS, previous_build, release_tree
-from harness.upgrade import DEFAULT_WEIGHTS, Registries, SerfGroup, keep_present_weights, undisturbed_services
+from harness.upgrade import Registries, SerfGroup, undisturbed_services
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.full, pytest.mark.timeout(3600)]
 
@@ -294,7 +294,7 @@ def test_sidecars_without_a_secret_are_upgraded_and_get_one(proxies, tmp_path):
 @pytest.mark.serial
 @pytest.mark.both_backends
 def test_secured_registries_members_and_proxies_follow_the_manual(cluster, commands, tmp_path, tmp_path_factory):
-    """The steps are those of docs/compatibility.md and docs/operations/upgrade-applications.md."""
+    """The steps are those of docs/compatibility.md."""
 
     def replace_registries(build, probes_hosts=False, backs_up=False):
         cluster.probes_hosts = probes_hosts
@@ -317,16 +317,6 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
         counters.await_rest(*members)
         assert (len(marks_at(first)), counters.owner(pinned).id) == (count + 3, target)
         return marks_at(first), owners_at(first)
-
-    def keep_weights(build, defaults, *serf_groups):
-        """Sets the present weight of each member that states none, unless `defaults` has it. Returns all marks."""
-        first = registries.all[0]
-        for group in GROUP, "rooms", "gossiping":
-            keep_present_weights(build, first, group, defaults.get("v2"))
-        keep_present_weights(build, first, "web", defaults.get("v2"), drained={"drained": 1000})
-        for group in serf_groups:
-            keep_present_weights(build, first, group.name, defaults.get("crc32"), skipped=group.with_weight)
-        return marks_at(first)
 
     def restart_members(release):
         counters.commands = release
@@ -353,21 +343,15 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
     with (
         undisturbed_services(cluster, registries) as await_services,
         rooms.under_load(),
-        SerfGroup(registries, "early", 1000).under_load() as early,
-        contextlib.ExitStack() as stack,
+        SerfGroup(registries, "agents").under_load(),
     ):
         members = counters.start(*LANGUAGES)
         counters.await_rest(*members)
         marks, owners = add_marks("c", "java")
         counters.send()  # this client stays on the previous release
 
-        marks = keep_weights(old_build, DEFAULT_WEIGHTS, early)
         replace_registries(old_build, backs_up=True)
         replace_registries(cluster.build)
-        # These agents have no weights from before the upgrade, so they depend on the step before the downgrade.
-        late = stack.enter_context(SerfGroup(registries, "late", 10000).under_load())
-        early.state_weight("early-none-1")
-        marks = marks_at(registries.all[0])
         restart_members(commands)
         rooms.restart_sidecars(new_proxy)
         rooms.restart_routers(new_proxy)
@@ -375,7 +359,6 @@ def test_secured_registries_members_and_proxies_follow_the_manual(cluster, comma
             replace_registries(cluster.build, probes_hosts=True)
         marks, owners = add_marks("python", "go")  # the previous release must also keep what this one has written
 
-        marks = keep_weights(cluster.build, {}, early, late)
         rooms.restart_sidecars(old_proxy)
         rooms.restart_routers(old_proxy)
         restart_members(old)

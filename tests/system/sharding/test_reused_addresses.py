@@ -11,9 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness import TOP, until
 from harness.counters import GROUP, SECRET, assert_each_write_counts
-from harness.go import go
 from harness.proxy import NOTES, Proxies, build_proxy, request
-from harness.releases import release_tree
 
 pytestmark = pytest.mark.unsanitized
 
@@ -210,16 +208,3 @@ def test_python_waits_for_its_name_until_it_registers(regfast, cluster, key):
     state = regfast.Exclusive(secret=SECRET)
     app = regfast.ASGIMiddleware(report_headers, exclusive=state, key=key)
     assert asyncio.run(call_and_register()) == [200, 421]
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("old", ["router", "sidecar"])
-def test_a_proxy_of_the_release_without_names(rooms, tmp_path, old):
-    programs = {"router": rooms.program, "sidecar": rooms.program, old: tmp_path / "old-proxy"}
-    go("build", "-o", programs[old], cwd=release_tree("0.6.0") / "client/go/cmd/regfast-proxy")
-    rooms.program = programs["sidecar"]
-    sidecar = rooms.join("a", *CARRY, server=NOTES)
-    rooms.program = programs["router"]
-    router = rooms.router().await_ready()
-    assert {write(router, room) for room in ROOMS} == {200}
-    assert notes_of(sidecar) == dict.fromkeys(ROOMS, "x")

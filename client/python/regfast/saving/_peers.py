@@ -9,19 +9,18 @@ from .._values import ClusterState, Member, MemberState
 from ._locks import Locks, lock_named
 
 DIRECTORY_META = "saving-directory"
-VERSION_META = "saving-version"  # Members of release 0.6 lack it, and hold no lock for their id.
+VERSION_META = "saving-version"  # Release 0.7 does not expect a member without it to hold the lock for its id.
 LIST_DELAY_S = 3  # A current list can miss the changes of this time.
 
 
 class Peers:
     """The other members of the group. Those without DIRECTORY_META do not save, and do not count."""
 
-    def __init__(self, client: Client, group: str, id: str, locks: Locks, *, is_first: bool) -> None:
+    def __init__(self, client: Client, group: str, id: str, locks: Locks) -> None:
         self._client = client
         self._group = group
         self._id = id
         self._locks = locks
-        self._is_first = is_first
         self._running: dict[str, Member] = {}
         self._began_at = time.monotonic()
         self.has_one_stopped = False  # A member has left in order since the first list, so it was not dead.
@@ -52,15 +51,10 @@ class Peers:
     def without_lock(self) -> list[Member]:
         """Returns the members that are listed as running, but are either dead or do not share the locks. A member is
         left out if a process with its id uses the directory, as its successor does after a power cut."""
-        return [member for member in self._running.values() if not self._may_hold_lock(member)]
+        return [member for member in self._running.values() if not self._locks.is_held_by_others(lock_named(member.id))]
 
     def has_this_directory(self, member: Member) -> bool:
         return member.meta.get(DIRECTORY_META) == self._locks.directory_id
-
-    def _may_hold_lock(self, member: Member) -> bool:
-        if self._locks.is_held_by_others(lock_named(member.id)):
-            return True
-        return not self._is_first and VERSION_META not in member.meta and self.has_this_directory(member)
 
     def _has_stopped(self, previous: Member, member: Member) -> bool:
         if member.state is not MemberState.LEFT:

@@ -175,7 +175,7 @@ class Saver:
 
     async def _await_turn(self, client: Client) -> bool:
         """Returns True if this member is the first, and False if it may join a running group."""
-        peers = Peers(client, self._group, self._id, self._locks, is_first=False)
+        peers = Peers(client, self._group, self._id, self._locks)
         while not self._locks.take(MEMBER):
             if self._locks.is_held_by_others(SERVING):
                 if awaited := await run(self._check_running_group, peers):
@@ -212,7 +212,7 @@ class Saver:
     async def _await_no_members(self, client: Client) -> None:
         """For a first member without values. If another member is running although it lacks the lock, this member will
         not see the values that it saves, and would serve their keys as empty."""
-        peers = Peers(client, self._group, self._id, self._locks, is_first=True)
+        peers = Peers(client, self._group, self._id, self._locks)
         has_marked = False
         await run(peers.update)
         while members := peers.without_lock():
