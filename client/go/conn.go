@@ -175,10 +175,6 @@ func (cn *conn) read(stream io.Reader) error {
 			_, err := f.result()
 			return cmp.Or(err, errMalformed)
 		}
-		if f.op == opWatch && f.status == statusStale && len(f.payload) == 0 {
-			// A registry of 0.6 sends this empty page before a group's first exception.
-			continue
-		}
 		arrived = append(arrived, delivery{frame: f})
 	}
 }

@@ -189,7 +189,7 @@ public final class Connection implements AutoCloseable {
         Handler handler = handlers.get(reply.id());
         if (call != null) {
             call.complete(reply);
-        } else if (handler != null && !reply.isPlacementNotice()) {
+        } else if (handler != null) {
             handler.handle(reply);
         }
     }

@@ -59,11 +59,6 @@ public final class Reply {
         return id;
     }
 
-    /** A registry of 0.6 sends this empty reply to WATCH before a group's first exception. */
-    public boolean isPlacementNotice() {
-        return op == Op.WATCH && status == STALE && payload.length == 0;
-    }
-
     /** Returns UNAVAILABLE unless the reply is an answer. That a group is missing is one too. */
     public ClusterState state() {
         return switch (status) {
