@@ -40,21 +40,23 @@ def test_with_the_race_detector(build, module, selection):
     go_test("-race", "-vet=off", "-parallel=8", selection, "./...", cwd=module, env={"RF_BUILD_DIR": build.dir})
 
 
-@pytest.mark.extended
-def test_format_and_vet():
-    assert run("gofmt", "-l", MODULE, TOP / "client/examples").stdout == ""
-    go("vet", f"{MODULE_PATH}/...", cwd=BENCH)
+each_module = pytest.mark.parametrize(
+    "module", sorted(path.parent for path in MODULE.rglob("go.mod")), ids=lambda path: path.name
+)
+
+
+@each_module
+def test_format_and_vet(module):
+    assert run("gofmt", "-l", module, TOP / "client/examples").stdout == ""
+    go("vet", "./...", cwd=module)
 
 
 @pytest.mark.extended
-def test_staticcheck(build):
-    go(
-        "tool",
-        "staticcheck",
-        f"{MODULE_PATH}/...",
-        cwd=BENCH,
-        env={"STATICCHECK_CACHE": build.dir / "staticcheck-cache"},
-    )
+@each_module
+def test_staticcheck(build, module):
+    program = go("tool", "-n", "staticcheck", cwd=BENCH).stdout.strip()
+    env = {"STATICCHECK_CACHE": build.dir / "staticcheck-cache", "GOFLAGS": "-buildvcs=false"}
+    run(program, "./...", cwd=module, env=env, timeout=1800)
 
 
 @pytest.mark.extended

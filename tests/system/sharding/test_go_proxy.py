@@ -16,7 +16,7 @@ from urllib.parse import quote
 import pytest
 from harness import TOP, need, refuses, run, until
 from harness.certificates import Certificate, Volume
-from harness.go import MODULE, MODULE_PATH, go, go_test
+from harness.go import MODULE_PATH, go, go_test
 from harness.proxy import NOTES, SOURCE, Proxies, build_proxy, connect, request
 from notes_lab import (
     CARRY,
@@ -54,20 +54,6 @@ def group(proxies):
 )
 def test_the_module(build, flags):
     go_test("-vet=off", *flags, "./...", cwd=SOURCE, env={"RF_BUILD_DIR": build.dir})
-
-
-@pytest.mark.extended
-def test_vet_and_staticcheck(build):
-    go("vet", "./...", cwd=SOURCE)
-    staticcheck = build.dir / "staticcheck"
-    go("build", "-o", staticcheck, "honnef.co/go/tools/cmd/staticcheck", cwd=MODULE / "bench")
-    run(
-        staticcheck,
-        "./...",
-        cwd=SOURCE,
-        env={"STATICCHECK_CACHE": build.dir / "staticcheck-cache", "GOFLAGS": "-buildvcs=false"},
-        timeout=1800,
-    )
 
 
 def test_it_uses_only_the_public_api():
