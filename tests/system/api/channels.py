@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Calls through real gRPC clients: grpc-go and grpcio from Debian, grpc-js and connect-node from npm.
+"""Calls through real gRPC clients: grpc-go from Debian, grpcio from PyPI, and grpc-js and connect-node from npm.
 
 Each channel is a process that runs a program in clients/. Its only argument is a JSON object:
 

@@ -390,7 +390,7 @@ def test_a_tls_client_learns_that_there_is_no_tls(clients, cluster, registry, cl
     assert_status(
         clients.channel(cluster, client, registry.addr, tls=True, **settings).ask("/R/Match", ALICE),
         "INTERNAL" if client == "connect-node" else "UNAVAILABLE",
-        "wrong version number|first record does not look like a TLS handshake",
+        "wrong version number|WRONG_VERSION_NUMBER|first record does not look like a TLS handshake",
     )
 
 
