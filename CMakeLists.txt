@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 # As a subproject, for example with FetchContent, this builds only libregfast.
-cmake_minimum_required(VERSION 3.25...4.4)
+include(tools/cmake/toolchain.cmake)
+rf_require_version(CMake ${CMAKE_VERSION} 4.4)
+cmake_minimum_required(VERSION 4.4)
 set(parent_version "${CMAKE_PROJECT_VERSION}")
 project(regfast VERSION 0.7.0 LANGUAGES C
         DESCRIPTION "Service registry: Serf gossip, consistent hashing, io_uring")
@@ -9,6 +11,7 @@ if(NOT CMAKE_SYSTEM_NAME STREQUAL Linux)
     message(FATAL_ERROR "regfast needs Linux, but this is ${CMAKE_SYSTEM_NAME}. "
                         "docs/install.md shows how to run it in containers.")
 endif()
+rf_require_compiler()
 try_compile(has_glibc SOURCE_FROM_CONTENT glibc.c "#include <features.h>\nint main(void) { return !__GLIBC__; }\n" NO_CACHE)
 if(NOT has_glibc)
     message(FATAL_ERROR "regfast needs glibc, but ${CMAKE_C_COMPILER} does not use it. "
@@ -19,7 +22,7 @@ option(RF_FUZZ "Build the libFuzzer programs (clang only)" OFF)
 option(RF_STATIC "Link registry and regfast statically; tools/release prepares the libraries" OFF)
 set(RF_MIMALLOC_SOURCE "" CACHE PATH "Sources of mimalloc, to compile into the programs instead of the system's")
 
-set(CMAKE_C_STANDARD 17)
+set(CMAKE_C_STANDARD 23)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
 set(CMAKE_C_VISIBILITY_PRESET hidden)
@@ -50,6 +53,8 @@ add_compile_options(
     -Wundef -Wvla -Wformat=2 -Wpointer-arith -Wwrite-strings -Wcast-align -Wnull-dereference
     -Wimplicit-fallthrough -Wdouble-promotion
     -g -fno-omit-frame-pointer -fno-common)
+# Otherwise a designated initializer leaves the rest of a union unset.
+add_compile_options($<$<C_COMPILER_ID:GNU>:-fzero-init-padding-bits=unions>)
 # Error and log texts are cut at their buffer on purpose (core/base/error.h).
 add_compile_options($<$<C_COMPILER_ID:GNU>:-Wno-format-truncation>)
 # At -O2 gcc loses sight of what rf_error_set returns (core/base/error.h) across static functions, and then

@@ -61,13 +61,11 @@ def test_the_cycle_check_finds(kind, build, tmp_path):
 
 
 def test_format():
-    need("clang-format")
-    if " version 14." not in run("clang-format", "--version").stdout:
-        pytest.skip("the format is that of clang-format 14")
+    need("clang-format-22")  # Each version formats differently.
     sources = [
         path for top in "core gossip net client bench tools tests".split() for path in (TOP / top).rglob("*.[ch]")
     ]
-    run("clang-format", "--dry-run", "-Werror", *sources, timeout=600)
+    run("clang-format-22", "--dry-run", "-Werror", *sources, timeout=600)
 
 
 @pytest.mark.unsanitized  # once is enough

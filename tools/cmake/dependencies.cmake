@@ -38,7 +38,7 @@ if(PROJECT_IS_TOP_LEVEL)
     rf_need_library(URING liburing liburing-dev)
     rf_need_program(PROTOC protoc protobuf-compiler)
     rf_need_program(PROTOC_GEN_C protoc-gen-c protobuf-c-compiler)
-    rf_need_program(PYTHON3 python3 python3)
+    rf_require_python()
     rf_need_program(SCDOC scdoc scdoc)
 
     add_library(rf_curl INTERFACE)
