@@ -169,11 +169,9 @@ void rf_bench_grpc_free(struct rf_bench_grpc *grpc)
     }
 }
 
-#define FIELD(name, value)                                                          \
-    {                                                                               \
-        (uint8_t *)(name), (uint8_t *)(value), sizeof(name) - 1, sizeof(value) - 1, \
-            NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE            \
-    }
+#define FIELD(name, value)                                                       \
+    {(uint8_t *)(name), (uint8_t *)(value), sizeof(name) - 1, sizeof(value) - 1, \
+     NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE}
 
 /* Returns the stream's id, or an error of libnghttp2. */
 static int begin_call(struct rf_bench_grpc *grpc, uint32_t position)

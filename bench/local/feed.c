@@ -76,7 +76,7 @@ static int send_snapshot(struct local_feed *feed, struct rf_error *err)
 
 static int build(struct local_feed *feed, struct rf_error *err)
 {
-    char(*ids)[ID_SIZE] = calloc(feed->members_count, sizeof(ids[0]));
+    char (*ids)[ID_SIZE] = calloc(feed->members_count, sizeof(ids[0]));
     struct rf_ring_member *members = calloc(feed->members_count, sizeof(members[0]));
     if (ids == NULL || members == NULL) {
         free(members);

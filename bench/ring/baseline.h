@@ -28,7 +28,7 @@ struct baseline {
     struct baseline_pair {
         uint64_t hash;
         uint16_t owner;
-    } * pairs;
+    } *pairs;
     uint32_t *starts; /* [2^bits]: first pair at or after the bucket's first hash */
     unsigned shift;   /* 64 - bits; a bucket has one to two points on average */
 };

@@ -388,7 +388,7 @@ static int measure_set(uint32_t members_count, uint32_t replicas, const struct p
         results[m] = (struct result){none, none, none, none, none, none, none, none};
     }
     struct subject subject = {0};
-    char(*ids)[ID_SIZE] = calloc(members_count, sizeof(ids[0]));
+    char (*ids)[ID_SIZE] = calloc(members_count, sizeof(ids[0]));
     struct rf_ring_member *members = calloc(members_count, sizeof(members[0]));
     int code = 0;
     if (ids == NULL || members == NULL) {

@@ -8,6 +8,6 @@
 #include <stddef.h>
 
 /* Returns the `type` whose field `member` is at `link`. `link` must not be NULL. */
-#define RF_CONTAINER(link, type, member) ((type *)(void *)((char *)(link)-offsetof(type, member)))
+#define RF_CONTAINER(link, type, member) ((type *)(void *)((char *)(link) - offsetof(type, member)))
 
 #endif

@@ -18,10 +18,7 @@ struct rf_slice {
 };
 
 /* Initializer for the slice of a string literal, without its NUL. */
-#define RF_SLICE(literal)                                  \
-    {                                                      \
-        (const uint8_t *)("" literal), sizeof(literal) - 1 \
-    }
+#define RF_SLICE(literal) {(const uint8_t *)("" literal), sizeof(literal) - 1}
 
 static inline struct rf_slice rf_slice(const void *data, size_t size)
 {

@@ -5,11 +5,11 @@
 
 static_assert(offsetof(struct rf_lease, member) == 0, "the member's rows apply to a lease");
 
-#define FIELD(name_, field, type_, ...)                                                        \
-    {                                                                                          \
-        .name = (name_), .offset = offsetof(struct rf_lease, field), .type = RF_FIELD_##type_, \
-        __VA_ARGS__                                                                            \
-    }
+#define FIELD(name_, field, type_, ...)          \
+    {.name = (name_),                            \
+     .offset = offsetof(struct rf_lease, field), \
+     .type = RF_FIELD_##type_,                   \
+     __VA_ARGS__}
 
 const struct rf_field rf_lease_fields[] = {
     RF_MEMBER_FIELDS,

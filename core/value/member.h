@@ -242,11 +242,11 @@ enum {
     RF_FIELD_GIVEN = RF_FIELD_STATED | RF_FIELD_STORED,
 };
 
-#define RF_MEMBER_FIELD(name_, field, type_, ...)                                               \
-    {                                                                                           \
-        .name = (name_), .offset = offsetof(struct rf_member, field), .type = RF_FIELD_##type_, \
-        __VA_ARGS__                                                                             \
-    }
+#define RF_MEMBER_FIELD(name_, field, type_, ...) \
+    {.name = (name_),                             \
+     .offset = offsetof(struct rf_member, field), \
+     .type = RF_FIELD_##type_,                    \
+     __VA_ARGS__}
 
 /* The rows of rf_member_fields, with which rf_lease_fields begins too. */
 /* clang-format off */

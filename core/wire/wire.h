@@ -59,7 +59,7 @@ enum {
 
 /* The maximum frame size of a MATCH_MANY or OWNERS reply with `count` entries. */
 #define RF_WIRE_OWNERS_REPLY_SIZE_MAX(count) \
-    (RF_WIRE_HEADER_SIZE + 10 + (size_t)(count)*RF_WIRE_OWNER_SIZE_MAX)
+    (RF_WIRE_HEADER_SIZE + 10 + (size_t)(count) * RF_WIRE_OWNER_SIZE_MAX)
 
 static_assert(RF_WIRE_HEADER_SIZE + 10 + RF_WIRE_KEYS_MAX * RF_WIRE_OWNER_SIZE_MAX <=
                   RF_WIRE_REPLY_SIZE_MAX,

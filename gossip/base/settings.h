@@ -123,16 +123,16 @@ RF_NODISCARD int rf_gossip_profile_parse(const char *name, enum rf_gossip_profil
 
 /* Designated initializers of a profile: RF_SWIM_SETTINGS(RF_SETTING_LAN). */
 #define RF_SETTING_LAN(kind, name, option, lan, wan, local, min, max, help) \
-    .RF_SETTING_FIELD_##kind(name) = (lan)*RF_SETTING_UNIT_##kind,
+    .RF_SETTING_FIELD_##kind(name) = (lan) * RF_SETTING_UNIT_##kind,
 #define RF_SETTING_WAN(kind, name, option, lan, wan, local, min, max, help) \
-    .RF_SETTING_FIELD_##kind(name) = (wan)*RF_SETTING_UNIT_##kind,
+    .RF_SETTING_FIELD_##kind(name) = (wan) * RF_SETTING_UNIT_##kind,
 #define RF_SETTING_LOCAL(kind, name, option, lan, wan, local, min, max, help) \
-    .RF_SETTING_FIELD_##kind(name) = (local)*RF_SETTING_UNIT_##kind,
+    .RF_SETTING_FIELD_##kind(name) = (local) * RF_SETTING_UNIT_##kind,
 
 /* Expands to the struct rf_setting_range of a field of `config`. */
-#define RF_SETTING_RANGE(kind, name, option, lan, wan, local, min, max, help)     \
-    {option, config->RF_SETTING_FIELD_##kind(name), (min)*RF_SETTING_UNIT_##kind, \
-     (max)*RF_SETTING_UNIT_##kind, RF_SETTING_UNIT_##kind != 1},
+#define RF_SETTING_RANGE(kind, name, option, lan, wan, local, min, max, help)       \
+    {option, config->RF_SETTING_FIELD_##kind(name), (min) * RF_SETTING_UNIT_##kind, \
+     (max) * RF_SETTING_UNIT_##kind, RF_SETTING_UNIT_##kind != 1},
 
 struct rf_setting_range {
     const char *option;

@@ -145,15 +145,14 @@ struct rf_pack_fields {
 /* RF_FIELD declares a field of `type`, and RF_FIELDS wraps an array of them. Optional settings
  * follow the position, as in RF_FIELD(struct rf_ack, payload, "Payload", BYTES, 1, .limit =
  * 100). */
-#define RF_FIELD(type, member, wire_name, field_kind, position, ...)                              \
-    {                                                                                             \
-        .name = (wire_name), .name_size = sizeof("" wire_name) - 1, .kind = RF_PACK_##field_kind, \
-        .declared = (position), .offset = offsetof(type, member), __VA_ARGS__                     \
-    }
-#define RF_FIELDS(array, type)                                    \
-    {                                                             \
-        (array), sizeof(array) / sizeof((array)[0]), sizeof(type) \
-    }
+#define RF_FIELD(type, member, wire_name, field_kind, position, ...) \
+    {.name = (wire_name),                                            \
+     .name_size = sizeof("" wire_name) - 1,                          \
+     .kind = RF_PACK_##field_kind,                                   \
+     .declared = (position),                                         \
+     .offset = offsetof(type, member),                               \
+     __VA_ARGS__}
+#define RF_FIELDS(array, type) {(array), sizeof(array) / sizeof((array)[0]), sizeof(type)}
 
 /* Writes `value` as a map. rf_packer_end reports an overflow. */
 void rf_pack_struct(struct rf_packer *packer, const struct rf_pack_fields *fields,

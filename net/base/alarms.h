@@ -21,7 +21,7 @@ struct rf_alarms {
     struct rf_alarm_entry {
         uint64_t deadline_ns;
         struct rf_alarm *alarm;
-    } * heap;
+    } *heap;
     size_t count;
     size_t capacity;
 };

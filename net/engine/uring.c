@@ -429,7 +429,7 @@ static bool on_receive(struct engine *engine, struct rf_engine_socket *socket, i
         engine->buffer = (int)(flags >> IORING_CQE_BUFFER_SHIFT);
     }
     if ((flags & IORING_CQE_F_MORE) == 0) {
-        socket->state &= (uint8_t) ~(STATE_ARMED | STATE_CANCELLING);
+        socket->state &= (uint8_t)~(STATE_ARMED | STATE_CANCELLING);
         socket->inflight--;
     }
     if ((socket->state & STATE_CLOSED) != 0) {
@@ -470,7 +470,7 @@ static bool finish_send(struct engine *engine, struct rf_engine_socket *socket, 
                         struct rf_event *ret_event)
 {
     socket->inflight--;
-    socket->state &= (uint8_t) ~(STATE_QUIET | STATE_FAILED);
+    socket->state &= (uint8_t)~(STATE_QUIET | STATE_FAILED);
     if ((socket->state & STATE_CLOSED) != 0) {
         finish_close(engine, socket);
         return false;

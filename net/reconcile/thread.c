@@ -702,9 +702,9 @@ struct rf_counters_view rf_reconciler_thread_counters(const struct rf_reconciler
                                      .count = RF_RECONCILER_COUNTERS_COUNT};
 }
 
-#define ROW(value, name, ...)                                    \
-    [(value)-RF_FIRST_EXTERNAL_SOURCE] = {#name "_file_failing", \
-                                          RF_METRIC_regfast_data_dir_failing, #name},
+#define ROW(value, name, ...)                                      \
+    [(value) - RF_FIRST_EXTERNAL_SOURCE] = {#name "_file_failing", \
+                                            RF_METRIC_regfast_data_dir_failing, #name},
 const struct rf_counter_info rf_source_file_counters_info[] = {RF_EXTERNAL_SOURCES(ROW)};
 
 struct rf_counters_view

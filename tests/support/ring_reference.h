@@ -123,7 +123,7 @@ static inline void reference_free(struct reference *reference)
 /* Converts a lookup hash back to the hash of the definition. */
 static inline uint64_t reference_hash_of(const struct reference *reference, uint64_t hash)
 {
-    return reference->placement == RF_PLACEMENT_V2 ? hash : (uint32_t) ~(hash >> 32);
+    return reference->placement == RF_PLACEMENT_V2 ? hash : (uint32_t)~(hash >> 32);
 }
 
 /* Index of the first point not below `hash`; points_count if there is none. */

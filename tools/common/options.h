@@ -79,7 +79,7 @@ struct rf_options_given {
     struct rf_option_value {
         char *text; /* NULL: not given */
         int line;
-    } * values; /* [count], indexed like the table; allocated with the first value */
+    } *values; /* [count], indexed like the table; allocated with the first value */
     size_t count;
     int line; /* set by the reader of a file, and recorded with each value; otherwise 0 */
 };

@@ -23,10 +23,8 @@ struct rf_credentials_options {
 };
 
 /* Takes them from either of the public option structs. */
-#define RF_CREDENTIALS_OPTIONS(options)                                                     \
-    {                                                                                       \
-        (options)->ca_file, (options)->server_name, (options)->token_file, (options)->token \
-    }
+#define RF_CREDENTIALS_OPTIONS(options) \
+    {(options)->ca_file, (options)->server_name, (options)->token_file, (options)->token}
 
 /* The state of the CA file or the token file since it was first read. */
 struct rf_credentials_file {

@@ -144,11 +144,11 @@ int rf_etcd_key_parse(const char *prefix, struct rf_slice key, struct rf_etcd_na
 
 /* ---- our fields ---- */
 
-#define FIELD(name_, field, type_, ...)                                                            \
-    {                                                                                              \
-        .name = (name_), .offset = offsetof(union rf_etcd_value, field), .type = RF_FIELD_##type_, \
-        __VA_ARGS__                                                                                \
-    }
+#define FIELD(name_, field, type_, ...)              \
+    {.name = (name_),                                \
+     .offset = offsetof(union rf_etcd_value, field), \
+     .type = RF_FIELD_##type_,                       \
+     __VA_ARGS__}
 #define REASON(field)                                                \
     FIELD("reason", field, ENUM, .max = RF_MEMBER_REASONS_COUNT - 1, \
           .names = rf_member_reason_names)

@@ -39,7 +39,7 @@ static const struct fault {
     int64_t number;
     char thread[16]; /* a prefix of its name */
     volatile int64_t kind;
-} * fault;
+} *fault;
 
 __attribute__((constructor)) static void open_fault(void)
 {

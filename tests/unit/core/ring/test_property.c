@@ -225,8 +225,8 @@ static void ring_of_a_million_points_answers_as_the_sorted_array(void **state)
             uint64_t a = reference.points[i - 1].hash << (is_crc32 ? 32 : 0);
             uint64_t b = reference.points[i].hash << (is_crc32 ? 32 : 0);
             if (b - a < step) {
-                a = is_crc32 ? (uint64_t)(uint32_t) ~(a >> 32) << 32 : a;
-                b = is_crc32 ? (uint64_t)(uint32_t) ~(b >> 32) << 32 : b;
+                a = is_crc32 ? (uint64_t)(uint32_t)~(a >> 32) << 32 : a;
+                b = is_crc32 ? (uint64_t)(uint32_t)~(b >> 32) << 32 : b;
                 uint64_t hashes[] = {a - 1, a, a + 1, a / 2 + b / 2, b - 1, b, b + 1};
                 check_hashes(ring, &reference, hashes, sizeof(hashes) / sizeof(hashes[0]));
             }

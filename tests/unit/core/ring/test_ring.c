@@ -181,7 +181,7 @@ static void check_ties_at(uint32_t crc)
     struct rf_ring *ring = build(RF_PLACEMENT_CRC32, members, TIED);
     static const uint32_t distances[] = {0, 1, 0x7fffffff, 0xffffffff};
     for (size_t d = 0; d < COUNT(distances); d++) {
-        uint64_t hash = (uint64_t)(uint32_t) ~(crc + distances[d]) << 32;
+        uint64_t hash = (uint64_t)(uint32_t)~(crc + distances[d]) << 32;
         uint16_t slots[TIED];
         assert_string_equal(owner(ring, hash), ids[0]);
         assert_int_equal(rf_ring_owners(ring, hash, TIED, slots), TIED);

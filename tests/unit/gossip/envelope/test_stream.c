@@ -96,7 +96,7 @@ static void streams_cut_anywhere_ask_for_more_and_go_on_with_the_rest(void **sta
         struct cluster cluster;
         cluster_init_for(&cluster, at);
         /* Every length; of the two that are large, every 13th. */
-        for (size_t cut = 1; cut<at->size; cut += at->size> 4096 ? 13 : 1) {
+        for (size_t cut = 1; cut < at->size; cut += at->size > 4096 ? 13 : 1) {
             open_parser(&cluster.envelope, vector_role(at));
             assert_int_equal(rf_stream_parser_feed(&parser, at->data, cut), 0);
             assert_int_equal(rf_stream_parser_feed(&parser, at->data + cut, at->size - cut), 1);
