@@ -8,8 +8,7 @@
  * host names are resolved on other threads, a slow consumer receives a full member list in place of
  * the events it missed, and the functions below wait for the gossip thread, never the reverse.
  */
-#ifndef RF_GOSSIP_GOSSIP_H
-#define RF_GOSSIP_GOSSIP_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -484,5 +483,3 @@ const struct rf_gossip_counters *rf_gossip_counters(const struct rf_gossip *goss
  */
 RF_NODISCARD int rf_gossip_get_serf_stats(struct rf_gossip *gossip,
                                           struct rf_serf_stats *ret_stats);
-
-#endif

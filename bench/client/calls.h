@@ -2,8 +2,7 @@
  *
  * calls.h - measures one kind of lookup through the public API of libregfast.
  */
-#ifndef RF_BENCH_CLIENT_CALLS_H
-#define RF_BENCH_CLIENT_CALLS_H
+#pragma once
 
 #include "bench/fixture/targets.h"
 #include "core/metrics/histogram.h"
@@ -41,5 +40,3 @@ struct rf_bench_calls_result {
 RF_NODISCARD int rf_bench_calls_run(const struct rf_bench_target *target,
                                     const struct rf_bench_calls_config *config,
                                     struct rf_bench_calls_result *ret_result, struct rf_error *err);
-
-#endif

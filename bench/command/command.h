@@ -2,8 +2,7 @@
  *
  * command.h - the commands that main.c runs.
  */
-#ifndef RF_BENCH_COMMAND_COMMAND_H
-#define RF_BENCH_COMMAND_COMMAND_H
+#pragma once
 
 #include "bench/command/context.h"
 
@@ -15,5 +14,3 @@ int rf_bench_command_compare(struct rf_bench_context *context);
 int rf_bench_command_scale(struct rf_bench_context *context);
 int rf_bench_command_members(struct rf_bench_context *context);
 int rf_bench_command_respond(struct rf_bench_context *context);
-
-#endif

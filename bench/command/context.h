@@ -2,8 +2,7 @@
  *
  * context.h - parsed options and report output, shared by the commands.
  */
-#ifndef RF_BENCH_COMMAND_CONTEXT_H
-#define RF_BENCH_COMMAND_CONTEXT_H
+#pragma once
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -73,5 +72,3 @@ bool rf_bench_can_print(const struct rf_bench_options *options);
  * Ownership: takes `fields`, which must not be NULL.
  */
 int rf_bench_print(struct rf_bench_context *context, const char *kind, json_t *fields);
-
-#endif

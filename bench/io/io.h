@@ -10,8 +10,7 @@
  * the resulting sends. With io_uring the next wait submits them in one system call; with epoll they
  * are sent immediately.
  */
-#ifndef RF_BENCH_IO_IO_H
-#define RF_BENCH_IO_IO_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -73,5 +72,3 @@ RF_NODISCARD int rf_bench_io_wait(struct rf_bench_io *io, uint64_t timeout_ns);
 
 /* Gets the next event of the round. Returns false if there is none. */
 bool rf_bench_io_next(struct rf_bench_io *io, struct rf_bench_event *ret_event);
-
-#endif

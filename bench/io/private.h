@@ -2,8 +2,7 @@
  *
  * private.h - what the two engines behind io.h share.
  */
-#ifndef RF_BENCH_IO_PRIVATE_H
-#define RF_BENCH_IO_PRIVATE_H
+#pragma once
 
 #include <liburing.h>
 #include <sys/epoll.h>
@@ -65,5 +64,3 @@ RF_NODISCARD int rf_bench_epoll_add(struct rf_bench_io *io, uint32_t index, stru
 void rf_bench_epoll_send(struct rf_bench_io *io, uint32_t index);
 RF_NODISCARD int rf_bench_epoll_wait(struct rf_bench_io *io, uint64_t timeout_ns);
 bool rf_bench_epoll_next(struct rf_bench_io *io, struct rf_bench_event *ret_event);
-
-#endif

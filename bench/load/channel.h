@@ -5,8 +5,7 @@
  * OpenSSL never uses the socket. So a channel opens with blocking calls, and can then be driven by
  * bench/io with rf_bench_channel_encrypt and rf_bench_channel_decrypt.
  */
-#ifndef RF_BENCH_LOAD_CHANNEL_H
-#define RF_BENCH_LOAD_CHANNEL_H
+#pragma once
 
 #include <openssl/types.h>
 #include <sys/types.h>
@@ -69,5 +68,3 @@ struct rf_slice rf_bench_channel_encrypt(struct rf_bench_channel *channel, struc
 RF_NODISCARD ssize_t rf_bench_channel_decrypt(struct rf_bench_channel *channel,
                                               struct rf_slice records, uint8_t *out, size_t size,
                                               struct rf_error *err);
-
-#endif

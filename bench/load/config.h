@@ -2,8 +2,7 @@
  *
  * config.h - the settings of the load generator.
  */
-#ifndef RF_BENCH_LOAD_CONFIG_H
-#define RF_BENCH_LOAD_CONFIG_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -46,5 +45,3 @@ struct rf_bench_load_config {
     struct regfast_client *client;
     FILE *progress; /* NULL: none */
 };
-
-#endif

@@ -6,8 +6,7 @@
  * The other protocols need no such state: their requests are slices of the workload, and their
  * replies arrive in order. For gRPC, the workload and the oracle hold only the messages.
  */
-#ifndef RF_BENCH_LOAD_GRPC_H
-#define RF_BENCH_LOAD_GRPC_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -43,5 +42,3 @@ RF_NODISCARD ptrdiff_t rf_bench_grpc_read(struct rf_bench_grpc *grpc,
                                           const struct rf_bench_oracle *oracle, const uint8_t *data,
                                           size_t size, struct rf_bench_totals *totals,
                                           struct rf_error *err);
-
-#endif

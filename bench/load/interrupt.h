@@ -2,8 +2,7 @@
  *
  * interrupt.h - lets Ctrl-C end a measurement early, so that its figures are still reported.
  */
-#ifndef RF_BENCH_LOAD_INTERRUPT_H
-#define RF_BENCH_LOAD_INTERRUPT_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -12,5 +11,3 @@ void rf_bench_catch_interrupt(void);
 
 /* Threads: any. */
 bool rf_bench_is_interrupted(void);
-
-#endif

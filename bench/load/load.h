@@ -8,8 +8,7 @@
  *
  * The clock is read twice per round: once for all replies received, and once for all requests sent.
  */
-#ifndef RF_BENCH_LOAD_LOAD_H
-#define RF_BENCH_LOAD_LOAD_H
+#pragma once
 
 #include "bench/load/channel.h"
 #include "bench/load/config.h"
@@ -30,5 +29,3 @@ void rf_bench_result_fini(struct bench_result *result);
 
 /* The CPU time of all threads of a process, including the kernel's. 0: unknown, or `pid` is 0. */
 uint64_t rf_bench_cpu_ns(pid_t pid);
-
-#endif

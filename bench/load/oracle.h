@@ -6,8 +6,7 @@
  * An oracle is immutable, and describes one version of the group. If the workload has several
  * groups, all must have the members of the first.
  */
-#ifndef RF_BENCH_LOAD_ORACLE_H
-#define RF_BENCH_LOAD_ORACLE_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -118,5 +117,3 @@ enum { RF_BENCH_CEILING_VERSION = 1 };
  * or 0 if it does not fit.
  */
 size_t rf_bench_ceiling_reply(uint8_t *out, size_t out_size, uint32_t keys_per_request);
-
-#endif

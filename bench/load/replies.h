@@ -6,8 +6,7 @@
  * A correct reply is recognized by a byte comparison of about ten instructions. Only a mismatch is
  * parsed and classified: another group version, an error, a wrong answer, or malformed data.
  */
-#ifndef RF_BENCH_LOAD_REPLIES_H
-#define RF_BENCH_LOAD_REPLIES_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -56,5 +55,3 @@ RF_NODISCARD ptrdiff_t rf_bench_replies_read(const struct rf_bench_workload *wor
                                              uint32_t *position, uint64_t in_flight,
                                              const uint8_t *data, size_t size,
                                              struct rf_bench_totals *totals, struct rf_error *err);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * result.h - the result of one measurement, passed from the load generator to the report.
  */
-#ifndef RF_BENCH_LOAD_RESULT_H
-#define RF_BENCH_LOAD_RESULT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -71,5 +70,3 @@ struct bench_result {
      */
     struct rf_histogram *latencies;
 };
-
-#endif

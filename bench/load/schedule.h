@@ -6,8 +6,7 @@
  * that stalls for a second thus delays every request due in that second. This avoids coordinated
  * omission ("How NOT to Measure Latency", G. Tene, 2013).
  */
-#ifndef RF_BENCH_LOAD_SCHEDULE_H
-#define RF_BENCH_LOAD_SCHEDULE_H
+#pragma once
 
 #include <stdint.h>
 
@@ -28,5 +27,3 @@ static inline uint64_t rf_bench_due_ns(const struct rf_bench_schedule *schedule,
     return schedule->start_ns + number / schedule->rate * 1000000000 +
            number % schedule->rate * 1000000000 / schedule->rate;
 }
-
-#endif

@@ -4,8 +4,7 @@
  *
  * A second keeps a histogram only until it is closed. Running out of memory ends the process.
  */
-#ifndef RF_BENCH_LOAD_SERIES_H
-#define RF_BENCH_LOAD_SERIES_H
+#pragma once
 
 #include <pthread.h>
 
@@ -32,5 +31,3 @@ void rf_bench_series_add(struct rf_bench_series *series, uint32_t second, uint64
 /* Closes the seconds before `end`, to which no thread may add any more. `duration_ns` is that of
  * the whole measurement: at most the initial one. Threads: one. */
 void rf_bench_series_close(struct rf_bench_series *series, uint32_t end, uint64_t duration_ns);
-
-#endif

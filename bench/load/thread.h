@@ -2,8 +2,7 @@
  *
  * thread.h - one thread of the load generator: its connections, its loop, its counts.
  */
-#ifndef RF_BENCH_LOAD_THREAD_H
-#define RF_BENCH_LOAD_THREAD_H
+#pragma once
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -74,5 +73,3 @@ void *rf_bench_thread_run(void *argument);
 
 /* Pins the calling thread to a CPU. Errors: -EINVAL the CPU is not available to this process. */
 RF_NODISCARD int rf_bench_pin(uint32_t cpu, struct rf_error *err);
-
-#endif

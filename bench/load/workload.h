@@ -7,8 +7,7 @@
  * same size, since keys are 16 bytes: "key:000000000000" and up. Each connection cycles through the
  * requests from its own starting offset.
  */
-#ifndef RF_BENCH_LOAD_WORKLOAD_H
-#define RF_BENCH_LOAD_WORKLOAD_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -131,5 +130,3 @@ RF_NODISCARD int rf_bench_draw_zipf(uint32_t *draws, size_t draws_count, uint32_
 
 /* Fills `draws` with consecutive random permutations of the numbers below `keys_count`. */
 void rf_bench_draw_uniform(uint32_t *draws, size_t draws_count, uint32_t keys_count, uint64_t seed);
-
-#endif

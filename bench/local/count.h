@@ -6,8 +6,7 @@
  * seccomp filter turns each system call of the thread into a signal, so the count is exact, and a
  * loop without system calls is not slowed down. vDSO calls do not count.
  */
-#ifndef RF_BENCH_LOCAL_COUNT_H
-#define RF_BENCH_LOCAL_COUNT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -23,5 +22,3 @@ struct local_counts {
  * deliberate system call and allocation, and aborts if either is missed.
  */
 struct local_counts local_count(void (*run)(void *user), void *user);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * feed.h - generates the watch updates that a registry would send, for regfast bench local.
  */
-#ifndef RF_BENCH_LOCAL_FEED_H
-#define RF_BENCH_LOCAL_FEED_H
+#pragma once
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -41,5 +40,3 @@ RF_NODISCARD int local_feed_start(struct local_feed *feed, struct rf_error *err)
 
 /* Stops that thread. Returns the error of a failed update. */
 RF_NODISCARD int local_feed_stop(struct local_feed *feed, struct rf_error *err);
-
-#endif

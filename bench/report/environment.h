@@ -2,8 +2,7 @@
  *
  * environment.h - describes the host and build of a measurement: CPU, kernel, compiler and load.
  */
-#ifndef RF_BENCH_REPORT_ENVIRONMENT_H
-#define RF_BENCH_REPORT_ENVIRONMENT_H
+#pragma once
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -27,5 +26,3 @@ const char *rf_bench_plain_text(const char *text, char *ret_text, size_t size);
  * the load average. The caller owns it.
  */
 json_t *rf_bench_environment_json(void);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * report.h - results as JSON. The script scripts/report.py makes tables, CSV and plots from it.
  */
-#ifndef RF_BENCH_REPORT_REPORT_H
-#define RF_BENCH_REPORT_REPORT_H
+#pragma once
 
 #include <jansson.h>
 
@@ -22,5 +21,3 @@ json_t *rf_bench_result_json(const struct bench_result *result);
  */
 bool rf_bench_report_run(const char *script, const char *kind, const char *format, const char *plot,
                          const json_t *report);
-
-#endif

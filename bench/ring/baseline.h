@@ -4,8 +4,7 @@
  * points, and a bucket index followed by a scan. Both are optimized, so that the comparison is
  * between methods.
  */
-#ifndef RF_BENCH_RING_BASELINE_H
-#define RF_BENCH_RING_BASELINE_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -73,5 +72,3 @@ static inline uint16_t baseline_index(const struct baseline *baseline, uint64_t 
     }
     return pair->owner;
 }
-
-#endif

@@ -3,8 +3,7 @@
  * microbench.h - the driver of regfast bench ring and regfast bench local: the loop over fixed sets
  * of members.
  */
-#ifndef RF_BENCH_RING_MICROBENCH_H
-#define RF_BENCH_RING_MICROBENCH_H
+#pragma once
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -41,5 +40,3 @@ double rf_bench_micro_median(double *values, size_t count);
 /* Shows progress on a terminal, such as "100 x 100: round 2/15". The _end function erases it. */
 void rf_bench_micro_progress(const char *set, const char *step, size_t done, size_t all);
 void rf_bench_micro_progress_end(void);
-
-#endif

@@ -2,11 +2,8 @@
  *
  * ring.h - regfast bench ring: compares the ring's lookup with two conventional methods.
  */
-#ifndef RF_BENCH_RING_RING_H
-#define RF_BENCH_RING_RING_H
+#pragma once
 
 #include "bench/ring/microbench.h"
 
 extern const struct rf_bench_micro rf_bench_ring;
-
-#endif

@@ -10,8 +10,7 @@
  *
  * Threads: one.
  */
-#ifndef RF_BENCH_SCALE_CLUSTER_H
-#define RF_BENCH_SCALE_CLUSTER_H
+#pragma once
 
 #include <limits.h>
 #include <signal.h>
@@ -187,5 +186,3 @@ void rf_bench_link_finish(struct rf_bench_link *link, uint64_t answer);
 
 /* Waits for the end of the request, and returns its answer. */
 uint64_t rf_bench_link_await(struct rf_bench_link *link);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * results.h - the report of regfast bench scale: medians and their ratios.
  */
-#ifndef RF_BENCH_SCALE_RESULTS_H
-#define RF_BENCH_SCALE_RESULTS_H
+#pragma once
 
 #include <jansson.h>
 
@@ -24,5 +23,3 @@ struct rf_bench_scale_results {
 
 /* The fields that regfast-bench(1) describes. The caller owns them. */
 json_t *rf_bench_scale_json(const struct rf_bench_scale_results *results);
-
-#endif

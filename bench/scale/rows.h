@@ -2,8 +2,7 @@
  *
  * rows.h - the measurements of regfast bench scale. Each runs unchanged against all systems.
  */
-#ifndef RF_BENCH_SCALE_ROWS_H
-#define RF_BENCH_SCALE_ROWS_H
+#pragma once
 
 #include "bench/scale/cluster.h"
 
@@ -66,5 +65,3 @@ struct rf_bench_scale_config {
 RF_NODISCARD int rf_bench_scale_round(const struct rf_bench_scale_config *config,
                                       struct rf_bench_cluster *model, const char *title,
                                       double ret_figures[RF_BENCH_FIGURES], struct rf_error *err);
-
-#endif

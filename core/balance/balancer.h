@@ -6,8 +6,7 @@
  * are in docs/reference/placements.md. The index of zones is updated by the first such lookup in
  * each version of the group, so other lookups and publications do not pay for it.
  */
-#ifndef RF_CORE_BALANCE_BALANCER_H
-#define RF_CORE_BALANCE_BALANCER_H
+#pragma once
 
 #include "core/balance/spreader.h"
 #include "core/base/map.h"
@@ -159,5 +158,3 @@ size_t rf_balancer_across_zones(struct rf_balancer *balancer, uint64_t hash, siz
  * `zone`, or with `is_across` in another zone than that member. It is `slot` if there is none. */
 uint16_t rf_balancer_backup(struct rf_balancer *balancer, uint64_t hash, uint16_t slot,
                             struct rf_slice zone, bool is_across);
-
-#endif

@@ -5,8 +5,7 @@
  * docs/reference/rebalancing.md defines the result, and tests/vectors/rebalancing has examples.
  * A load is a cost per minute.
  */
-#ifndef RF_CORE_BALANCE_DECISION_H
-#define RF_CORE_BALANCE_DECISION_H
+#pragma once
 
 #include "core/balance/load.h"
 
@@ -49,5 +48,3 @@ int rf_decision_side(const struct rf_decision *decision);
 
 /* Writes the numbers of the points to disable, or of those to enable, and returns their count. */
 size_t rf_decide(struct rf_decision *decision, uint32_t *ret_numbers);
-
-#endif

@@ -3,8 +3,7 @@
  * load.h - what the load reports of a group say together. docs/reference/rebalancing.md has the
  * definitions. A load is a cost per minute.
  */
-#ifndef RF_CORE_BALANCE_LOAD_H
-#define RF_CORE_BALANCE_LOAD_H
+#pragma once
 
 #include "core/catalog/catalog.h"
 
@@ -37,5 +36,3 @@ enum { RF_LOAD_MOVE_TEXT_SIZE = 280, RF_LOAD_UNKNOWN = -1 };
 const char *rf_load_describe_move(const struct rf_group *group, const struct rf_member *before,
                                   const struct rf_member *after, double *mean,
                                   char ret_text[RF_LOAD_MOVE_TEXT_SIZE]);
-
-#endif

@@ -9,8 +9,7 @@
  *
  * Threads: rf_meter_add any; the other functions one at a time.
  */
-#ifndef RF_CORE_BALANCE_METER_H
-#define RF_CORE_BALANCE_METER_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -50,5 +49,3 @@ void rf_meter_take(struct rf_meter *meter, struct rf_meter_sample *ret_sample);
 
 /* arcs[number] is how many positions that point owns, or 0. */
 void rf_meter_set_arcs(struct rf_meter *meter, const uint64_t arcs[RF_DISABLED_POINTS_MAX]);
-
-#endif

@@ -5,8 +5,7 @@
  *
  * It has neither a clock nor a connection. A load is a cost per minute.
  */
-#ifndef RF_CORE_BALANCE_REBALANCER_H
-#define RF_CORE_BALANCE_REBALANCER_H
+#pragma once
 
 #include "core/balance/meter.h"
 #include "core/base/random.h"
@@ -60,5 +59,3 @@ struct rf_round {
 
 /* Returns whether `arcs` have changed. If out of memory, it makes no decision. */
 bool rf_rebalancer_run(struct rf_rebalancer *rebalancer, const struct rf_round *round);
-
-#endif

@@ -5,8 +5,7 @@
  * Method: the weighted form of Misra and Gries, "Finding Repeated Elements", 1982, in sets of four
  * counters. It never overestimates, so a cold key is not taken for a hot one.
  */
-#ifndef RF_CORE_BALANCE_SPREADER_H
-#define RF_CORE_BALANCE_SPREADER_H
+#pragma once
 
 #include <stdalign.h>
 #include <stdbool.h>
@@ -121,5 +120,3 @@ static inline size_t rf_spreader_copies(const struct rf_spreader *spreader,
 /* Makes room in the cache for up to RF_COPIES_MAX owners, and sets *cached_at. */
 struct rf_hot_owners *rf_spreader_add_owners(struct rf_spreader *spreader, uint64_t hash,
                                              size_t count, uint32_t *cached_at);
-
-#endif

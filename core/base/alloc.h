@@ -6,8 +6,7 @@
  * hide a fault. In the registry, rings, buffers and anything whose size a client or peer chooses
  * must return an error instead. So must all code that libregfast links.
  */
-#ifndef RF_CORE_BASE_ALLOC_H
-#define RF_CORE_BASE_ALLOC_H
+#pragma once
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -52,5 +51,3 @@ static inline RF_PRINTF(1, 2) char *rf_asprintf(const char *format, ...)
     va_end(args);
     return rf_must(size < 0 ? NULL : text);
 }
-
-#endif

@@ -6,8 +6,7 @@
  * validate input. RF_DEBUG_CHECK runs an expensive consistency check in debug builds only
  * (-DRF_DEBUG).
  */
-#ifndef RF_CORE_BASE_ASSERT_H
-#define RF_CORE_BASE_ASSERT_H
+#pragma once
 
 #include <assert.h> /* static_assert */
 #include <stddef.h>
@@ -32,5 +31,3 @@ _Noreturn void rf_assert_failed(const char *condition, const char *file, int lin
 
 /* In debug builds, overwrites memory that is about to be freed, to expose late readers. */
 void rf_poison(void *memory, size_t size);
-
-#endif

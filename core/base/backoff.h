@@ -2,8 +2,7 @@
  *
  * backoff.h - exponential backoff with jitter.
  */
-#ifndef RF_CORE_BASE_BACKOFF_H
-#define RF_CORE_BASE_BACKOFF_H
+#pragma once
 
 #include <stddef.h>
 
@@ -22,5 +21,3 @@ static inline uint64_t rf_backoff_ns(unsigned earlier_failures, uint64_t min_ns,
                                   : max_ns;
     return random != NULL ? limit_ns / 2 + rf_random_below(random, limit_ns / 2) : limit_ns;
 }
-
-#endif

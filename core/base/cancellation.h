@@ -3,8 +3,7 @@
  * cancellation.h - keeps pthread_cancel(3) from ending an application's thread within libregfast,
  * where it would leave locks held, and lists that point into its stack.
  */
-#ifndef RF_CORE_BASE_CANCELLATION_H
-#define RF_CORE_BASE_CANCELLATION_H
+#pragma once
 
 #include <pthread.h>
 
@@ -30,5 +29,3 @@ static inline void rf_cancellation_restore(const int *state)
 {
     (void)pthread_setcancelstate(*state, NULL);
 }
-
-#endif

@@ -7,8 +7,7 @@
  *
  * Threads: any. No function fails.
  */
-#ifndef RF_CORE_BASE_CLOCK_H
-#define RF_CORE_BASE_CLOCK_H
+#pragma once
 
 #include <stdint.h>
 #include <time.h>
@@ -60,5 +59,3 @@ const char *rf_clock_format(uint64_t unix_ms, char text[RF_TIME_TEXT_SIZE]);
 
 /* Sleeps for `ns`, or until a signal arrives. */
 void rf_clock_sleep(uint64_t ns);
-
-#endif

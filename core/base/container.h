@@ -2,12 +2,9 @@
  *
  * container.h - container_of, for intrusive lists and hash tables.
  */
-#ifndef RF_CORE_BASE_CONTAINER_H
-#define RF_CORE_BASE_CONTAINER_H
+#pragma once
 
 #include <stddef.h>
 
 /* Returns the `type` whose field `member` is at `link`. `link` must not be NULL. */
 #define RF_CONTAINER(link, type, member) ((type *)(void *)((char *)(link) - offsetof(type, member)))
-
-#endif

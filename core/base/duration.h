@@ -2,8 +2,7 @@
  *
  * duration.h - durations as text: "500ms", "1.5s", "1m30s".
  */
-#ifndef RF_CORE_BASE_DURATION_H
-#define RF_CORE_BASE_DURATION_H
+#pragma once
 
 #include <stdint.h>
 
@@ -23,5 +22,3 @@ const char *rf_duration_format(uint64_t ns, char ret_text[RF_DURATION_TEXT_SIZE]
 
 /* For use as an argument: the text lives until the end of the enclosing block. */
 #define RF_DURATION_TEXT(ns) rf_duration_format(ns, (char[RF_DURATION_TEXT_SIZE]){0})
-
-#endif

@@ -3,8 +3,7 @@
  * entries.h - parses comma-separated option values. Spaces, tabs and line ends around an entry are
  * trimmed. Empty entries are skipped, because generated lists often have an extra comma.
  */
-#ifndef RF_CORE_BASE_ENTRIES_H
-#define RF_CORE_BASE_ENTRIES_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -37,5 +36,3 @@ RF_NODISCARD int rf_entries_split(char *list, size_t max, const char **ret_entri
 
 /* Whether an entry, or the first entry of a list, is spelled as a loopback address. */
 bool rf_entry_is_loopback(const char *entry);
-
-#endif

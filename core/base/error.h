@@ -7,8 +7,7 @@
  * hot path also take a `struct rf_error *`, which may be NULL. Its message names the object, the
  * offending value and the remedy.
  */
-#ifndef RF_CORE_BASE_ERROR_H
-#define RF_CORE_BASE_ERROR_H
+#pragma once
 
 #include <stddef.h>
 
@@ -70,5 +69,3 @@ static inline int rf_error_is_negative(int code)
  * Threads: any. The string is valid until the thread's next call.
  */
 const char *rf_strerror(int code);
-
-#endif

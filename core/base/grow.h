@@ -2,8 +2,7 @@
  *
  * grow.h - a dynamic array that doubles its capacity.
  */
-#ifndef RF_CORE_BASE_GROW_H
-#define RF_CORE_BASE_GROW_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -32,5 +31,3 @@ static inline bool rf_grow(void *items, size_t count, size_t *capacity, size_t i
     *capacity = larger;
     return true;
 }
-
-#endif

@@ -13,8 +13,7 @@
  * Ownership: the caller owns the items; the table borrows them until they are removed.
  * Cost: 8 bytes per item in addition to its link; an operation visits one or two items.
  */
-#ifndef RF_CORE_BASE_HASH_TABLE_H
-#define RF_CORE_BASE_HASH_TABLE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -81,5 +80,3 @@ void *rf_hash_table_after(const struct rf_hash_table *table, const struct rf_has
          item != NULL &&                                                                          \
          (item##_next = rf_hash_table_after(table, &item->member, offsetof(type, member)), true); \
          item = item##_next)
-
-#endif

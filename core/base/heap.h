@@ -6,8 +6,7 @@
  * frees, until the first thread collects its heap or ends. So each long-lived thread whose large
  * blocks can change threads must call one of these functions.
  */
-#ifndef RF_CORE_BASE_HEAP_H
-#define RF_CORE_BASE_HEAP_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -45,5 +44,3 @@ static inline void rf_trim_memory(void)
         mi_collect(true);
     }
 }
-
-#endif

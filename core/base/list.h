@@ -6,8 +6,7 @@
  *
  * Ownership: the caller owns the items; the list borrows them until they are removed.
  */
-#ifndef RF_CORE_BASE_LIST_H
-#define RF_CORE_BASE_LIST_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -91,5 +90,3 @@ static inline void rf_list_set(struct rf_list *list, struct rf_list_link *link, 
         rf_list_remove(list, link);
     }
 }
-
-#endif

@@ -5,8 +5,7 @@
  * Only I/O drivers and programs log; other modules return errors. The caller supplies the sink. A
  * sink without `write` discards everything, which keeps libregfast silent.
  */
-#ifndef RF_CORE_BASE_LOG_H
-#define RF_CORE_BASE_LOG_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -45,5 +44,3 @@ bool rf_log_admit(struct rf_log_limit *limit, uint64_t now_ns, uint32_t lines_ma
 
 /* "error", "warn", "info", "debug". */
 const char *rf_log_level_name(enum rf_log_level level);
-
-#endif

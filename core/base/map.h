@@ -12,8 +12,7 @@
  * A zeroed map is empty. It draws a secret seed against hash flooding, so no output may depend on
  * the order of its items.
  */
-#ifndef RF_CORE_BASE_MAP_H
-#define RF_CORE_BASE_MAP_H
+#pragma once
 
 #include "core/base/hash_table.h"
 
@@ -55,5 +54,3 @@ void rf_map_delete(struct rf_map *map, void *item);
 
 /* The hash of a key, for callers that have a seed of their own. `group` may be NULL. */
 uint64_t rf_map_hash(uint64_t seed, const char *name, const char *group);
-
-#endif

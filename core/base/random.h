@@ -5,8 +5,7 @@
  * Method: SplitMix64 ("Fast Splittable Pseudorandom Number Generators", OOPSLA 2014). It is not
  * cryptographic: take keys and nonces from the operating system.
  */
-#ifndef RF_CORE_BASE_RANDOM_H
-#define RF_CORE_BASE_RANDOM_H
+#pragma once
 
 #include <stdint.h>
 
@@ -41,5 +40,3 @@ static inline uint64_t rf_random_below(struct rf_random *random, uint64_t bound)
 {
     return (uint64_t)(((unsigned __int128)rf_random_next(random) * bound) >> 64);
 }
-
-#endif

@@ -5,8 +5,7 @@
  * RF_HAS_TSAN and RF_HAS_ASAN are 1 under ThreadSanitizer and AddressSanitizer. RF_ASAN_FORBID and
  * RF_ASAN_ALLOW poison and unpoison memory; without AddressSanitizer they do nothing.
  */
-#ifndef RF_CORE_BASE_SANITIZER_H
-#define RF_CORE_BASE_SANITIZER_H
+#pragma once
 
 #if defined(__SANITIZE_THREAD__)
 #define RF_HAS_TSAN 1
@@ -37,6 +36,4 @@
 #else
 #define RF_ASAN_FORBID(memory, size) ((void)(memory), (void)(size))
 #define RF_ASAN_ALLOW(memory, size) ((void)(memory), (void)(size))
-#endif
-
 #endif

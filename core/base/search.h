@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#ifndef RF_CORE_BASE_SEARCH_H
-#define RF_CORE_BASE_SEARCH_H
+#pragma once
 
 #include <stddef.h>
 
@@ -15,5 +14,3 @@
             high_ = (index);                              \
         }                                                 \
     }
-
-#endif

@@ -3,8 +3,7 @@
  * slice.h - a borrowed byte string, for passing decoded data without a copy. It is not
  * NUL-terminated and may contain any byte.
  */
-#ifndef RF_CORE_BASE_SLICE_H
-#define RF_CORE_BASE_SLICE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -55,5 +54,3 @@ static inline struct rf_slice rf_slice_after(struct rf_slice a, size_t size)
 {
     return rf_slice(a.data + size, a.size - size);
 }
-
-#endif

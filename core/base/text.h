@@ -2,8 +2,7 @@
  *
  * text.h - validation, escaping and copying of untrusted strings.
  */
-#ifndef RF_CORE_BASE_TEXT_H
-#define RF_CORE_BASE_TEXT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -61,5 +60,3 @@ const char *rf_text_quote(const char *text, char quoted[RF_QUOTE_SIZE]);
 
 /* rf_text_quote into a buffer that lives until the end of the enclosing block. */
 #define RF_QUOTED(text) rf_text_quote((text), (char[RF_QUOTE_SIZE]){""})
-
-#endif

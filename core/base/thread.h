@@ -4,8 +4,7 @@
  * SIGXFSZ is blocked too: exceeding the file size limit fails write(2) instead of killing the
  * process.
  */
-#ifndef RF_CORE_BASE_THREAD_H
-#define RF_CORE_BASE_THREAD_H
+#pragma once
 
 #include <pthread.h>
 #include <semaphore.h>
@@ -50,5 +49,3 @@ void rf_cond_init(pthread_cond_t *cond);
 
 /* Waits until `deadline_ns` (rf_clock_ns; UINT64_MAX: no limit). Returns false on a timeout. */
 bool rf_semaphore_wait(sem_t *semaphore, uint64_t deadline_ns);
-
-#endif

@@ -24,8 +24,7 @@
  *
  * Lifetime: whatever a function returns lives as long as the catalog. None allocates or blocks.
  */
-#ifndef RF_CORE_CATALOG_CATALOG_H
-#define RF_CORE_CATALOG_CATALOG_H
+#pragma once
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -593,5 +592,3 @@ static inline uint64_t rf_group_ring_size_bound(uint64_t points_count, size_t me
 {
     return 13 * points_count + 256 * members_count;
 }
-
-#endif

@@ -3,8 +3,7 @@
  * diff.h - the differences between two catalogs. The reconciler thread finds them once for each
  * catalog, and passes the list to the metrics, the logs, the history and the saved file.
  */
-#ifndef RF_CORE_CATALOG_DIFF_H
-#define RF_CORE_CATALOG_DIFF_H
+#pragma once
 
 #include "core/catalog/catalog.h"
 
@@ -36,5 +35,3 @@ struct rf_catalog_diff {
 struct rf_catalog_diff rf_catalog_compare(const struct rf_catalog *before,
                                           const struct rf_catalog *after);
 void rf_catalog_diff_fini(struct rf_catalog_diff *diff);
-
-#endif

@@ -4,8 +4,7 @@
  * same members. They are not cryptographic. docs/reference/binary-protocol.md defines them, with
  * test vectors.
  */
-#ifndef RF_CORE_CATALOG_DIGEST_H
-#define RF_CORE_CATALOG_DIGEST_H
+#pragma once
 
 #include <stdint.h>
 
@@ -21,5 +20,3 @@ uint64_t rf_digest_group(const char *placement, uint64_t members_digest_sum);
 
 /* The digest of a catalog, from its default placement and the sum of its groups' digests. */
 uint64_t rf_digest_catalog(struct rf_placement_spec spec, uint64_t groups_digest_sum);
-
-#endif

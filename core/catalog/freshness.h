@@ -7,8 +7,7 @@
  * short loss of contact, a group can "resume": it is current again before its waiting time has
  * passed. docs/internals/leases.md has the rules.
  */
-#ifndef RF_CORE_CATALOG_FRESHNESS_H
-#define RF_CORE_CATALOG_FRESHNESS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -183,5 +182,3 @@ static inline bool rf_freshness_is_equal(struct rf_freshness a, struct rf_freshn
            memcmp(a.stale_namespaces, b.stale_namespaces, sizeof(a.stale_namespaces)) == 0 &&
            memcmp(a.external_states, b.external_states, sizeof(a.external_states)) == 0;
 }
-
-#endif

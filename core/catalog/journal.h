@@ -5,8 +5,7 @@
  * Each catalog has a copy of its table's journal. A reader that remembers `count` can therefore
  * find the changes since an earlier catalog without visiting every group.
  */
-#ifndef RF_CORE_CATALOG_JOURNAL_H
-#define RF_CORE_CATALOG_JOURNAL_H
+#pragma once
 
 #include <stdint.h>
 
@@ -26,5 +25,3 @@ static inline void rf_journal_add(struct rf_journal *journal, struct rf_slice na
 {
     journal->hashes[journal->count++ % RF_JOURNAL_ENTRIES] = rf_journal_hash(name);
 }
-
-#endif

@@ -6,8 +6,7 @@
  * them. Such a mark is "fenced". The registries' own marks apply to the members of all other
  * sources.
  */
-#ifndef RF_CORE_CATALOG_MARKS_H
-#define RF_CORE_CATALOG_MARKS_H
+#pragma once
 
 #include "core/catalog/tree.h"
 #include "core/value/mark.h"
@@ -47,5 +46,3 @@ size_t rf_marks_count_pins(const struct rf_tree *marks, const char *group, bool 
  */
 bool rf_marks_apply(const struct rf_tree *marks, struct rf_member *member,
                     char pins[RF_PINS_TEXT_SIZE]);
-
-#endif

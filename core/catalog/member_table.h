@@ -8,8 +8,7 @@
  *
  * Threads: one writer, which also frees the catalogs.
  */
-#ifndef RF_CORE_CATALOG_MEMBER_TABLE_H
-#define RF_CORE_CATALOG_MEMBER_TABLE_H
+#pragma once
 
 #include "core/catalog/catalog.h"
 
@@ -297,5 +296,3 @@ struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now
 void rf_ring_job_run(struct rf_ring_job *job);
 RF_NODISCARD int rf_ring_job_end(struct rf_member_table *table, struct rf_ring_job *job,
                                  uint64_t now_ns, struct rf_error *err);
-
-#endif

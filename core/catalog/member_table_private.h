@@ -10,8 +10,7 @@
  *
  * catalog.h defines the terms of the ring cache, and private.h the blocks.
  */
-#ifndef RF_CORE_CATALOG_MEMBER_TABLE_PRIVATE_H
-#define RF_CORE_CATALOG_MEMBER_TABLE_PRIVATE_H
+#pragma once
 
 #include "core/base/hash_table.h"
 #include "core/base/list.h"
@@ -226,5 +225,3 @@ RF_NODISCARD int rf_ring_cache_follow(struct rf_member_table *table,
 
 /* Abandons the build or patch of rf_member_table_step, if there is one. */
 void rf_table_steps_cancel(struct rf_member_table_group *group);
-
-#endif

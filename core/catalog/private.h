@@ -5,8 +5,7 @@
  *
  * A "block" is the allocation of one version of a group. catalog.h defines the other terms.
  */
-#ifndef RF_CORE_CATALOG_PRIVATE_H
-#define RF_CORE_CATALOG_PRIVATE_H
+#pragma once
 
 #include "core/catalog/catalog.h"
 #include "core/value/record.h"
@@ -214,5 +213,3 @@ struct rf_group_ring *rf_group_ring_adopt(const struct rf_group *group, struct r
  */
 RF_NODISCARD int rf_group_ring_derive(const struct rf_group *from, const struct rf_group *group,
                                       struct rf_group_ring **ret_ring);
-
-#endif

@@ -12,8 +12,7 @@
  * Threads: one at a time changes, retains or releases trees that share nodes; any may read.
  * Cost: O(log items), unless stated.
  */
-#ifndef RF_CORE_CATALOG_TREE_H
-#define RF_CORE_CATALOG_TREE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -93,5 +92,3 @@ bool rf_tree_diff_next(struct rf_tree_diff *diff);
 
 /* Asserts all invariants in O(items). For tests and debug builds. */
 void rf_tree_check(const struct rf_tree *tree);
-
-#endif

@@ -3,8 +3,7 @@
  * weighted.h - builds the ring for a list of weighted members, without a member table, and selects
  * the members that a ring would have with other weights.
  */
-#ifndef RF_CORE_CATALOG_WEIGHTED_H
-#define RF_CORE_CATALOG_WEIGHTED_H
+#pragma once
 
 #include "core/catalog/catalog.h"
 
@@ -65,5 +64,3 @@ static inline bool rf_placement_passes_to_next(enum rf_placement placement)
 {
     return !rf_placement_counts_by_group(placement) && !rf_placement_is_haproxy(placement);
 }
-
-#endif

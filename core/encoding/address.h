@@ -5,8 +5,7 @@
  * Addresses are not normalized: a 4-byte IPv4 address and its 16-byte mapped form are different
  * values, because Serf peers compare the bytes.
  */
-#ifndef RF_CORE_ENCODING_ADDRESS_H
-#define RF_CORE_ENCODING_ADDRESS_H
+#pragma once
 
 #include <netinet/in.h>
 #include <stdbool.h>
@@ -126,5 +125,3 @@ bool rf_address_is_local(const struct rf_address *address);
 
 /* The same for an IP literal. False for a name. */
 bool rf_host_is_local_ip(const char *host);
-
-#endif

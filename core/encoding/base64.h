@@ -2,8 +2,7 @@
  *
  * base64.h - standard base64 with padding (RFC 4648, section 4), the format of encryption keys.
  */
-#ifndef RF_CORE_ENCODING_BASE64_H
-#define RF_CORE_ENCODING_BASE64_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -25,5 +24,3 @@ void rf_base64_encode(const void *data, size_t size, char *ret_text);
  */
 RF_NODISCARD int rf_base64_decode(const char *text, size_t text_size, void *ret_data,
                                   size_t ret_size_max);
-
-#endif

@@ -3,8 +3,7 @@
  * bytes.h - unaligned integer loads and stores. The binary protocol and placements are
  * little-endian.
  */
-#ifndef RF_CORE_ENCODING_BYTES_H
-#define RF_CORE_ENCODING_BYTES_H
+#pragma once
 
 #include <endian.h>
 #include <stdbool.h>
@@ -80,5 +79,3 @@ static inline bool rf_words_equal(const uint8_t *a, const uint8_t *b, size_t siz
     }
     return differing == 0;
 }
-
-#endif

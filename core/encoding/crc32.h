@@ -2,8 +2,7 @@
  *
  * crc32.h - zlib's CRC-32, which is also Go's crc32.ChecksumIEEE.
  */
-#ifndef RF_CORE_ENCODING_CRC32_H
-#define RF_CORE_ENCODING_CRC32_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -19,5 +18,3 @@ static inline uint32_t rf_crc32(const void *data, size_t size)
 {
     return rf_crc32_append(0, data, size);
 }
-
-#endif

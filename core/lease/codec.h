@@ -2,8 +2,7 @@
  *
  * codec.h - converts records and settings to and from the messages of peer.proto.
  */
-#ifndef RF_CORE_LEASE_CODEC_H
-#define RF_CORE_LEASE_CODEC_H
+#pragma once
 
 #include <peer.pb-c.h>
 
@@ -37,5 +36,3 @@ struct rf_mark_record rf_mark_record_decode(const RfPeer__Drain *message);
 
 /* Untrusted clock values and version numbers must be below this, so that sums cannot overflow. */
 #define RF_LEASE_NUMBER_MAX (UINT64_C(1) << 62)
-
-#endif

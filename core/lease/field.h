@@ -3,8 +3,7 @@
  * field.h - access to the fields of protobuf-c messages. An absent string is NULL in regfast's
  * structs, but empty in a message.
  */
-#ifndef RF_CORE_LEASE_FIELD_H
-#define RF_CORE_LEASE_FIELD_H
+#pragma once
 
 #include <protobuf-c/protobuf-c.h>
 
@@ -43,5 +42,3 @@ static inline const char *rf_from_field(const char *field)
 {
     return field[0] != '\0' ? field : NULL;
 }
-
-#endif

@@ -6,8 +6,7 @@
  * This is a part of the state machine in leases.h, and has no socket, thread or clock. It knows
  * no hosts unless struct rf_leases_config has a `host_probe_port`.
  */
-#ifndef RF_CORE_LEASE_HOSTS_H
-#define RF_CORE_LEASE_HOSTS_H
+#pragma once
 
 #include "core/lease/leases.h"
 #include "core/probing/hosts.h"
@@ -29,5 +28,3 @@ void rf_leases_probe_hosts(struct rf_leases *leases, size_t probes_max,
 void rf_leases_report_probe(struct rf_leases *leases, const char *host, bool is_answered);
 
 void rf_leases_hosts_status(const struct rf_leases *leases, struct rf_hosts_status *ret_status);
-
-#endif

@@ -28,8 +28,7 @@
  *
  * Threads: one at a time.
  */
-#ifndef RF_CORE_LEASE_LEASES_H
-#define RF_CORE_LEASE_LEASES_H
+#pragma once
 
 #include "core/base/random.h"
 #include "core/base/slice.h"
@@ -380,5 +379,3 @@ RF_NODISCARD int rf_leases_receive(struct rf_leases *leases, int stream, struct 
 /* Writes the stream's next message to `out`. Returns its size, or 0 if there is nothing to send. */
 size_t rf_leases_send(struct rf_leases *leases, int stream,
                       uint8_t out[RF_LEASES_MESSAGE_SIZE_MAX]);
-
-#endif

@@ -8,8 +8,7 @@
  * that they have seen, and fetch only later changes.
  * docs/internals/leases.md has the rules.
  */
-#ifndef RF_CORE_LEASE_MARKS_H
-#define RF_CORE_LEASE_MARKS_H
+#pragma once
 
 #include "core/lease/leases.h"
 
@@ -56,5 +55,3 @@ void rf_leases_visit_marks(const struct rf_leases *leases, uint64_t *version,
 void rf_leases_age_marks(struct rf_leases *leases,
                          bool (*is_running)(void *context, const struct rf_mark *mark),
                          void *context);
-
-#endif

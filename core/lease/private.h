@@ -20,8 +20,7 @@
  * lapsed, or is covered by a tombstone. Fields named `stamp` are values of the hybrid logical
  * clock. Points in time that end in `_ns` are on the monotonic clock of `time` in struct rf_leases.
  */
-#ifndef RF_CORE_LEASE_PRIVATE_H
-#define RF_CORE_LEASE_PRIVATE_H
+#pragma once
 
 #include "core/base/clock.h"
 #include "core/base/list.h"
@@ -700,5 +699,3 @@ void rf_lease_adopt_majority(struct rf_leases *leases, uint64_t peer_ns);
  * If memory is short, the host is not probed, and only the TTL ends the lease. */
 void rf_lease_update_probing(struct rf_leases *leases, struct rf_lease_member *member);
 void rf_lease_stop_probing(struct rf_leases *leases, struct rf_lease_member *member);
-
-#endif

@@ -5,8 +5,7 @@
  *
  * A member is "departed" if it has no live lease but still appears in the member list.
  */
-#ifndef RF_CORE_LEASE_QUOTA_H
-#define RF_CORE_LEASE_QUOTA_H
+#pragma once
 
 #include "core/base/map.h"
 #include "core/lease/leases.h"
@@ -39,5 +38,3 @@ struct rf_lease_usage rf_lease_usage_of(const struct rf_lease_accounts *accounts
 /* Checks that the request described by `usage` fits in `quota`. Errors: RF_ELIMIT. */
 RF_NODISCARD int rf_lease_check_quota(const struct rf_lease_usage *usage, const char *token,
                                       struct rf_quota quota, struct rf_error *err);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * request.h - validates a lease request, whether it comes from a client or from a peer.
  */
-#ifndef RF_CORE_LEASE_REQUEST_H
-#define RF_CORE_LEASE_REQUEST_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/value/lease.h"
@@ -12,5 +11,3 @@
  */
 RF_NODISCARD int rf_lease_request_check(const struct rf_lease_request *request,
                                         struct rf_error *err);
-
-#endif

@@ -9,8 +9,7 @@
  * A "store" keeps the leases: the registries' own tables, or etcd. An instance is "numbered" if its
  * client chose its number. A "sequence" is the client's counter of the writes of one instance.
  */
-#ifndef RF_CORE_LEASE_RULES_H
-#define RF_CORE_LEASE_RULES_H
+#pragma once
 
 #include "core/lease/leases.h"
 
@@ -163,5 +162,3 @@ enum {
 RF_NODISCARD int rf_lease_check_new_mark(const struct rf_mark *mark, bool is_listed,
                                          size_t kind_count, size_t group_count,
                                          struct rf_error *err);
-
-#endif

@@ -13,8 +13,7 @@
  * Each thread writes only its own struct. Readers sum the structs of all threads, at any time and
  * without locks: each value is read atomically, but the sum is not a consistent snapshot.
  */
-#ifndef RF_CORE_METRICS_COUNTERS_H
-#define RF_CORE_METRICS_COUNTERS_H
+#pragma once
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -91,5 +90,3 @@ static inline void rf_counters_add_to(const void *counters, size_t count, uint64
         sums[i] += rf_counter_get(&fields[i]);
     }
 }
-
-#endif

@@ -5,8 +5,7 @@
  * The counts are kept beside the groups, because a group is removed soon after its last lease has
  * expired, and that is when monitoring needs them most.
  */
-#ifndef RF_CORE_METRICS_EXITS_H
-#define RF_CORE_METRICS_EXITS_H
+#pragma once
 
 #include <stddef.h>
 
@@ -67,5 +66,3 @@ struct rf_exits *rf_exits_copy(const struct rf_exits *exits);
 /* Both accept NULL. rf_exits_retain returns its argument. */
 struct rf_exits *rf_exits_retain(struct rf_exits *exits);
 void rf_exits_release(struct rf_exits *exits);
-
-#endif

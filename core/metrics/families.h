@@ -5,8 +5,7 @@
  * /metrics, `registry -list-metrics` and docs/reference/metrics.md are generated from this table.
  * The counter tables (counters.h) assign each counter to one series of a family.
  */
-#ifndef RF_CORE_METRICS_FAMILIES_H
-#define RF_CORE_METRICS_FAMILIES_H
+#pragma once
 
 /*
  * X(type, name, label names, HELP text). Names follow the Prometheus conventions: base units, and
@@ -211,5 +210,3 @@ struct rf_metric_family {
 
 /* Indexed by enum rf_metric. */
 extern const struct rf_metric_family rf_metric_families[RF_METRIC_FAMILIES_COUNT];
-
-#endif

@@ -12,8 +12,7 @@
  * preferably by merging it into their own copy. Each field is read atomically, but a concurrent
  * sample may appear in the buckets and not yet in the maximum, or the reverse.
  */
-#ifndef RF_CORE_METRICS_HISTOGRAM_H
-#define RF_CORE_METRICS_HISTOGRAM_H
+#pragma once
 
 #include <stdint.h>
 
@@ -104,5 +103,3 @@ uint64_t rf_histogram_bucket_low_ns(uint32_t index);
  * gives the exact maximum. 0 if empty. Threads: any.
  */
 uint64_t rf_histogram_quantile_ns(const struct rf_histogram *histogram, uint32_t ppm);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * connect.h - outgoing TCP connections, without blocking.
  */
-#ifndef RF_CORE_OS_CONNECT_H
-#define RF_CORE_OS_CONNECT_H
+#pragma once
 
 #include "core/encoding/address.h"
 
@@ -22,5 +21,3 @@ RF_NODISCARD int rf_connect_result(int fd);
 
 /* Turns Nagle's algorithm off. A failure only adds latency, and is ignored. */
 void rf_socket_no_delay(int fd);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * All functions block, and return a negative errno on failure.
  */
-#ifndef RF_CORE_OS_FILE_H
-#define RF_CORE_OS_FILE_H
+#pragma once
 
 #include <limits.h>
 #include <unistd.h>
@@ -45,5 +44,3 @@ RF_NODISCARD int rf_file_commit(int dir_fd, int fd, const char *temporary, const
  * descriptor that appends to the new file, which the caller closes.
  */
 RF_NODISCARD int rf_file_replace(int dir_fd, const char *name, struct rf_slice contents);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * The thread runs `while (rf_loop_continues(loop))`. Each iteration looks for work, and then waits.
  */
-#ifndef RF_CORE_OS_LOOP_H
-#define RF_CORE_OS_LOOP_H
+#pragma once
 
 #include <poll.h>
 #include <stdatomic.h>
@@ -63,5 +62,3 @@ void rf_loop_close(struct rf_loop *loop);
 /* Among the running loops without `may_block`, the one whose progress is oldest. If there is none,
  * `progress_ns` is UINT64_MAX. Threads: any. */
 struct rf_loop_progress rf_loop_slowest(void);
-
-#endif

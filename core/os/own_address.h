@@ -2,8 +2,7 @@
  *
  * own_address.h - detects this host's address, for programs that were not given one.
  */
-#ifndef RF_CORE_OS_OWN_ADDRESS_H
-#define RF_CORE_OS_OWN_ADDRESS_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -56,5 +55,3 @@ struct rf_address rf_first_peer(const char *const *peers, size_t peers_count);
  */
 RF_NODISCARD int rf_resolve_own(const struct rf_host_port *host_port,
                                 struct rf_address *ret_address, struct rf_error *err);
-
-#endif

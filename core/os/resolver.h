@@ -6,8 +6,7 @@
  * thread: a dead name delays no other, and an abandoned lookup finishes by itself. Literal
  * addresses need no thread.
  */
-#ifndef RF_CORE_OS_RESOLVER_H
-#define RF_CORE_OS_RESOLVER_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/encoding/address.h"
@@ -45,5 +44,3 @@ RF_NODISCARD int rf_lookup_take(struct rf_lookup *lookup,
 
 /* Releases a lookup, complete or not. Accepts NULL. It closes nothing, so a child may call it. */
 void rf_lookup_free(struct rf_lookup *lookup);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * saved_file.h - what becomes of a file in the data directory that a start cannot use.
  */
-#ifndef RF_CORE_OS_SAVED_FILE_H
-#define RF_CORE_OS_SAVED_FILE_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/base/log.h"
@@ -23,5 +22,3 @@ RF_NODISCARD int rf_saved_file_keep(int dir_fd, const char *name, const struct r
 
 /* Returns the number of such files, or -errno. It blocks on the disk. */
 int rf_saved_file_count_kept(int dir_fd);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * client/go/address.go has the same rules.
  */
-#ifndef RF_CORE_OS_SERVER_ADDRESS_H
-#define RF_CORE_OS_SERVER_ADDRESS_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/encoding/address.h"
@@ -45,5 +44,3 @@ int rf_server_loopback_error(const char *loopback_host, const char *addr, struct
 
 /* Whether something listens at this port on an address that other hosts can reach. */
 bool rf_port_is_public(uint16_t port);
-
-#endif

@@ -8,8 +8,7 @@
  *
  * Messages name neither the file nor its contents: the caller adds the name.
  */
-#ifndef RF_CORE_OS_TEXT_FILE_H
-#define RF_CORE_OS_TEXT_FILE_H
+#pragma once
 
 #include <stdio.h>
 
@@ -44,5 +43,3 @@ struct rf_lines {
  * Returns 1, or 0 at the end of the file. Errors: RF_ELIMIT the line is too long; other -errno.
  */
 RF_NODISCARD int rf_lines_next(struct rf_lines *lines, struct rf_error *err);
-
-#endif

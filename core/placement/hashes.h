@@ -6,8 +6,7 @@
  * functions match their behavior on x86, where `char` is signed.
  * Threads: any. No function allocates or blocks.
  */
-#ifndef RF_CORE_PLACEMENT_HASHES_H
-#define RF_CORE_PLACEMENT_HASHES_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -33,5 +32,3 @@ uint32_t rf_hash_sdbm(const void *key, size_t size);
 uint32_t rf_hash_djb2(const void *key, size_t size);
 uint32_t rf_hash_wt6(const void *key, size_t size);
 uint32_t rf_hash_avalanche(uint32_t value); /* Bob Jenkins's integer hash, times a prime */
-
-#endif

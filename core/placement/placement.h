@@ -9,8 +9,7 @@
  *
  * Threads: any. Only rf_placement_spec_count_points allocates.
  */
-#ifndef RF_CORE_PLACEMENT_PLACEMENT_H
-#define RF_CORE_PLACEMENT_PLACEMENT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -185,5 +184,3 @@ RF_NODISCARD int rf_placement_spec_count_points(struct rf_placement_spec spec,
                                                 const struct rf_weighted_member *members,
                                                 size_t members_count, uint32_t *ret_counts,
                                                 struct rf_error *err);
-
-#endif

@@ -6,8 +6,7 @@
  * sector. The points near a key can therefore be computed without the others.
  * docs/reference/placements.md has the definition.
  */
-#ifndef RF_CORE_PLACEMENT_V2_H
-#define RF_CORE_PLACEMENT_V2_H
+#pragma once
 
 #include <stdint.h>
 
@@ -68,5 +67,3 @@ static inline uint64_t rf_v2_point(uint64_t seed, uint32_t number)
     x = ((x ^ x >> 5) * rf_v2_inverse(layer.low >> 10 | 1) ^ layer.low) % RF_V2_SECTORS;
     return rf_v2_position(layer, x);
 }
-
-#endif

@@ -3,8 +3,7 @@
  * evidence.h - what renewals, witnesses and votes say about a silent host. hosts.h defines the
  * terms.
  */
-#ifndef RF_CORE_PROBING_EVIDENCE_H
-#define RF_CORE_PROBING_EVIDENCE_H
+#pragma once
 
 #include "core/probing/hosts.h"
 
@@ -33,5 +32,3 @@ size_t rf_hosts_own_votes(const struct rf_hosts *hosts, uint64_t now_ns,
 /* Adds a peer's vote to `votes`, unless the host is unknown or they are full. */
 void rf_hosts_add_vote(struct rf_hosts *hosts, struct rf_host_votes *votes, const char *name,
                        uint32_t missed_count);
-
-#endif

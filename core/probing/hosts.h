@@ -14,8 +14,7 @@
  * "rounds" of RF_HOSTS_ROUND_MS. Each host gets a "routine" probe once a second; suspects and
  * requested hosts get further ones.
  */
-#ifndef RF_CORE_PROBING_HOSTS_H
-#define RF_CORE_PROBING_HOSTS_H
+#pragma once
 
 #include "core/base/list.h"
 #include "core/base/map.h"
@@ -160,5 +159,3 @@ void rf_hosts_set_unproven(struct rf_hosts *hosts, struct rf_host *host);
  * and take at most half of the probes. Does not set `has_news`. */
 void rf_hosts_choose_probes(struct rf_hosts *hosts, size_t probes_max,
                             struct rf_host_round *ret_round);
-
-#endif

@@ -9,8 +9,7 @@
  * left out of the catalog. Only their names are stored, because their sources can report them
  * again.
  */
-#ifndef RF_CORE_RECONCILE_CLAIMS_H
-#define RF_CORE_RECONCILE_CLAIMS_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/base/map.h"
@@ -101,5 +100,3 @@ bool rf_claims_forget(struct rf_claims *claims, uint8_t index, const char *group
  * members). */
 void rf_claims_describe(struct rf_claims *claims, enum rf_member_source source,
                         struct rf_external_status *status);
-
-#endif

@@ -10,8 +10,7 @@
  *
  * The imported records are retained, so that one returns in the catalog in which its lease ends.
  */
-#ifndef RF_CORE_RECONCILE_IMPORTS_H
-#define RF_CORE_RECONCILE_IMPORTS_H
+#pragma once
 
 #include "core/base/list.h"
 #include "core/base/map.h"
@@ -54,5 +53,3 @@ void rf_imports_touch(struct rf_imports *imports, const char *group);
  * call it again later. Cost: O(members) for a changed group with several sources, otherwise O(1).
  */
 bool rf_imports_review(struct rf_imports *imports, const struct rf_imports_target *target);
-
-#endif

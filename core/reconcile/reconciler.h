@@ -13,8 +13,7 @@
  *
  * A source's "snapshot" is an event that lists all of its members (source.h).
  */
-#ifndef RF_CORE_RECONCILE_RECONCILER_H
-#define RF_CORE_RECONCILE_RECONCILER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -131,5 +130,3 @@ void rf_reconciler_log_groups(struct rf_reconciler *reconciler, const struct rf_
 /* Sets `needs_snapshot` for each source whose displaced members now outrank the owner of their
  * group. Call it after applying events. Cost: O(groups with displaced members). */
 void rf_reconciler_review_owners(struct rf_reconciler *reconciler);
-
-#endif

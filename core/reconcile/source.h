@@ -12,8 +12,7 @@
  * array that tools/registry/registry.c passes to rf_reconciler_thread_start. net/source/gossip.c is
  * an example. An external source uses net/source/mirror.h.
  */
-#ifndef RF_CORE_RECONCILE_SOURCE_H
-#define RF_CORE_RECONCILE_SOURCE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -136,5 +135,3 @@ struct rf_source {
     uint64_t (*published)(struct rf_source *source, const struct rf_catalog *catalog,
                           bool is_complete);
 };
-
-#endif

@@ -6,8 +6,7 @@
  * Exits are found by comparing each catalog with the next, so all sources are treated alike. If
  * another source takes over a member without a gap, that is not an exit.
  */
-#ifndef RF_CORE_RECONCILE_TRANSITIONS_H
-#define RF_CORE_RECONCILE_TRANSITIONS_H
+#pragma once
 
 #include "core/base/log.h"
 #include "core/catalog/diff.h"
@@ -31,5 +30,3 @@ void rf_transitions_free(struct rf_transitions *transitions); /* accepts NULL */
  */
 struct rf_exits *rf_transitions_record(struct rf_transitions *transitions,
                                        const struct rf_catalog_diff *diff, uint64_t now_ns);
-
-#endif

@@ -5,8 +5,7 @@
  * Amounts are numbers of positions out of 2^64, so they need 128 bits. In a 32-bit placement each
  * position counts as 2^32 positions.
  */
-#ifndef RF_CORE_RING_ARCS_H
-#define RF_CORE_RING_ARCS_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -83,5 +82,3 @@ struct rf_ring_location {
 /* Ignores pins. Cost: rehashes the owner's points. */
 void rf_ring_locate(const struct rf_ring *ring, uint64_t hash,
                     struct rf_ring_location *ret_location);
-
-#endif

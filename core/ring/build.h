@@ -5,8 +5,7 @@
  *
  * Threads: a builder counts as a version of its ring; see rf_ring_patch.
  */
-#ifndef RF_CORE_RING_BUILD_H
-#define RF_CORE_RING_BUILD_H
+#pragma once
 
 #include "core/ring/ring.h"
 
@@ -54,5 +53,3 @@ RF_NODISCARD int rf_ring_patcher_step(struct rf_ring_patcher *patch, size_t work
 
 /* NULL is allowed. */
 void rf_ring_patcher_free(struct rf_ring_patcher *patch);
-
-#endif

@@ -7,8 +7,7 @@
  * version). It uses SSE2, which every x86-64 CPU has: AVX2 code cannot be inlined into other
  * functions, and is no faster while waiting for memory.
  */
-#ifndef RF_CORE_RING_INLINE_H
-#define RF_CORE_RING_INLINE_H
+#pragma once
 
 #include "core/placement/v2.h"
 #include "core/ring/search.h"
@@ -111,5 +110,3 @@ static inline uint16_t rf_ring_owner_scanning(const struct rf_ring *ring, uint64
                ? rf_ring_scan_owner(ring, &ring->layers, hash)
                : rf_ring_owner_inline(ring, hash);
 }
-
-#endif

@@ -2,8 +2,7 @@
  *
  * line.h - access to the points of a ring's lines. Private to core/ring.
  */
-#ifndef RF_CORE_RING_LINE_H
-#define RF_CORE_RING_LINE_H
+#pragma once
 
 #include "core/placement/v2.h"
 #include "core/ring/search.h"
@@ -113,5 +112,3 @@ struct rf_ring_cursor rf_ring_cursor_next(const struct rf_ring *ring, struct rf_
 
 uint16_t rf_ring_cursor_slot(const struct rf_ring *ring, struct rf_ring_cursor cursor);
 uint64_t rf_ring_cursor_hash(const struct rf_ring *ring, struct rf_ring_cursor cursor);
-
-#endif

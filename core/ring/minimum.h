@@ -4,8 +4,7 @@
  *
  * It gives up on the rare cases, which the scan by windows then decides. Private to core/ring.
  */
-#ifndef RF_CORE_RING_MINIMUM_H
-#define RF_CORE_RING_MINIMUM_H
+#pragma once
 
 #include "core/ring/private.h"
 
@@ -31,5 +30,3 @@ static inline bool rf_ring_is_masked(const struct rf_ring *ring, uint32_t tag, u
     const struct rf_ring_page *page = ring->pages[(uint16_t)tag / RF_RING_PAGE_SLOTS];
     return (page->masks[points - RF_RING_FIRST_MASK].bits[sector / 64] >> sector % 64 & 1) == 0;
 }
-
-#endif

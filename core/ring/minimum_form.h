@@ -5,8 +5,7 @@
  * The file of each form includes it once. That file may first define RF_MINIMUM_AVX2; otherwise the
  * vectors have 128 bits.
  */
-#ifndef RF_CORE_RING_MINIMUM_FORM_H
-#define RF_CORE_RING_MINIMUM_FORM_H
+#pragma once
 
 #include <sys/param.h>
 
@@ -184,5 +183,3 @@ VECTOR_INLINE int find_minimum(const struct rf_ring *ring, const struct rf_ring_
     return layers->has_gaps ? search_sectors(ring, layers, true, hash)
                             : search_sectors(ring, layers, false, hash);
 }
-
-#endif

@@ -2,8 +2,7 @@
  *
  * points.h - generation and sorting of points outside a ring. Private to core/ring.
  */
-#ifndef RF_CORE_RING_POINTS_H
-#define RF_CORE_RING_POINTS_H
+#pragma once
 
 #include "core/ring/private.h"
 
@@ -48,5 +47,3 @@ static inline bool rf_ring_takes_nearest(enum rf_placement placement)
 /* Moves each of the sorted points to the middle of the following gap. The last one may wrap. */
 void rf_ring_points_move_to_gaps(enum rf_placement placement, struct rf_ring_point *points,
                                  size_t count);
-
-#endif

@@ -15,8 +15,7 @@
  * at most one point per sector (core/placement/v2.h). A "scan" computes the points near a key from
  * the layers, and needs no table. A "pin" assigns one exact position to a member.
  */
-#ifndef RF_CORE_RING_PRIVATE_H
-#define RF_CORE_RING_PRIVATE_H
+#pragma once
 
 #include <errno.h>
 #include <stdalign.h>
@@ -351,5 +350,3 @@ RF_NODISCARD bool rf_ring_share_block(struct rf_ring *ring, const struct rf_ring
 /* Reports that the ring could not be allocated. Returns -ENOMEM. */
 #define rf_ring_fail(points_count, err) \
     rf_error_set(err, -ENOMEM, "ring of %zu points: out of memory", points_count)
-
-#endif

@@ -14,8 +14,7 @@
  * Method: "Consistent Hashing and Random Trees", STOC 1997, section 4. The memory layout is
  * described in docs/internals/ring.md.
  */
-#ifndef RF_CORE_RING_RING_H
-#define RF_CORE_RING_RING_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -236,5 +235,3 @@ void rf_ring_free(struct rf_ring *ring);
 
 /* Asserts all invariants of `ring` in O(points). For tests and debug builds. */
 void rf_ring_check(const struct rf_ring *ring);
-
-#endif

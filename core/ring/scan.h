@@ -2,8 +2,7 @@
  *
  * scan.h - finds the points of a v2 ring without a table. Private to core/ring.
  */
-#ifndef RF_CORE_RING_SCAN_H
-#define RF_CORE_RING_SCAN_H
+#pragma once
 
 #include "core/ring/private.h"
 
@@ -40,5 +39,3 @@ static inline size_t rf_ring_scan_widen(const struct rf_ring *ring, size_t count
 {
     return count < ring->points_count ? 2 * count : count;
 }
-
-#endif

@@ -2,8 +2,7 @@
  *
  * search.h - the search within one line. Private to core/ring.
  */
-#ifndef RF_CORE_RING_SEARCH_H
-#define RF_CORE_RING_SEARCH_H
+#pragma once
 
 #include "core/ring/private.h"
 
@@ -68,5 +67,3 @@ static inline bool rf_ring_needs_slow_path(const struct rf_ring *ring, uint64_t 
     return rf_ring_line_is_ambiguous(line, residue, before_count) ||
            rf_ring_may_be_pinned(ring, hash);
 }
-
-#endif

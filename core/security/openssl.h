@@ -7,8 +7,7 @@
  * That is too late if the program has used OpenSSL by then, and a program can also call
  * OPENSSL_cleanup itself. The cleanup then waits for our calls, and later ones are not made.
  */
-#ifndef RF_CORE_SECURITY_OPENSSL_H
-#define RF_CORE_SECURITY_OPENSSL_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -22,5 +21,3 @@
 
 bool rf_openssl_hold(void);
 void rf_openssl_release(const bool *is_held);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * Messages name neither the file nor its contents: the caller adds the name.
  */
-#ifndef RF_CORE_SECURITY_SECRET_FILE_H
-#define RF_CORE_SECURITY_SECRET_FILE_H
+#pragma once
 
 #include <sys/types.h>
 
@@ -26,5 +25,3 @@ RF_NODISCARD int rf_secret_file_create(const char *path, mode_t mode, struct rf_
  */
 RF_NODISCARD int rf_secret_file_replace(const char *path, struct rf_slice contents,
                                         struct rf_error *err);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * secure_dir.h - the names that `regfast secure`, the registry and its clients agree on.
  */
-#ifndef RF_CORE_SECURITY_SECURE_DIR_H
-#define RF_CORE_SECURITY_SECURE_DIR_H
+#pragma once
 
 /* In every certificate that `regfast secure` issues. Clients verify it by default, so that a
  * registry can move to another address. */
@@ -15,5 +14,3 @@
 #define RF_SECURE_CA "ca.pem"
 #define RF_SECURE_TOKENS "tokens"
 #define RF_SECURE_KEYRING "keyring.json"
-
-#endif

@@ -5,8 +5,7 @@
  * It polls their contents, which works the same for writes in place, renames and swapped symbolic
  * links. Polling blocks on the disk. Threads: one.
  */
-#ifndef RF_CORE_SECURITY_TLS_FILES_H
-#define RF_CORE_SECURITY_TLS_FILES_H
+#pragma once
 
 #include <openssl/x509.h>
 
@@ -69,5 +68,3 @@ RF_NODISCARD int rf_tls_files_check(struct rf_tls_files *files, struct rf_error 
  * now. Otherwise the reason is logged once, and they are checked again every second.
  */
 void rf_tls_files_poll(struct rf_tls_files *files, uint64_t now_ns);
-
-#endif

@@ -3,8 +3,7 @@
  * tls_groups.h - the key exchange groups of the registry and its clients. The function is inline
  * because core does not link libssl.
  */
-#ifndef RF_CORE_SECURITY_TLS_GROUPS_H
-#define RF_CORE_SECURITY_TLS_GROUPS_H
+#pragma once
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -28,5 +27,3 @@ static inline bool rf_tls_set_groups(SSL_CTX *context)
     }
     return false;
 }
-
-#endif

@@ -7,8 +7,7 @@
  *
  * Threads: a parsed file is immutable, so any thread may read it.
  */
-#ifndef RF_CORE_SECURITY_TOKENS_H
-#define RF_CORE_SECURITY_TOKENS_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/base/slice.h"
@@ -141,5 +140,3 @@ const struct rf_token *rf_tokens_find(const struct rf_tokens *tokens,
 const struct rf_token *rf_tokens_named(const struct rf_tokens *tokens, const char *name);
 const struct rf_token *rf_tokens_anonymous(const struct rf_tokens *tokens);
 const struct rf_token *rf_tokens_dns(const struct rf_tokens *tokens); /* or else `anonymous` */
-
-#endif

@@ -16,8 +16,7 @@
  * For sections that span many lookups use publish.h, which costs one locked instruction per
  * section.
  */
-#ifndef RF_CORE_SYNC_HAZARD_H
-#define RF_CORE_SYNC_HAZARD_H
+#pragma once
 
 #include <stdalign.h>
 #include <stdatomic.h>
@@ -164,5 +163,3 @@ static inline void rf_hazard_leave(struct rf_hazard_record *record)
 {
     atomic_store_explicit(&record->held, 0, memory_order_release);
 }
-
-#endif

@@ -6,8 +6,7 @@
  * Method: epoch-based reclamation with ck_epoch ("Practical Lock-Freedom", Fraser 2004, chapter 5).
  * All ThreadSanitizer annotations for ck are in this module.
  */
-#ifndef RF_CORE_SYNC_PUBLISH_H
-#define RF_CORE_SYNC_PUBLISH_H
+#pragma once
 
 #include <ck_epoch.h>
 #include <stdatomic.h>
@@ -110,5 +109,3 @@ static inline void rf_reader_await_renewal(struct rf_reader *reader, uint64_t no
         rf_reader_wait(reader, expires_ns);
     }
 }
-
-#endif

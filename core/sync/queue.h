@@ -5,8 +5,7 @@
  * Method: Lamport's ring buffer ("Specifying Concurrent Program Modules", TOPLAS 1983). Each side
  * caches the other side's index.
  */
-#ifndef RF_CORE_SYNC_QUEUE_H
-#define RF_CORE_SYNC_QUEUE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -38,5 +37,3 @@ bool rf_queue_push(struct rf_queue *queue, void *item);
  * Threads: the consumer.
  */
 void *rf_queue_pop(struct rf_queue *queue);
-
-#endif

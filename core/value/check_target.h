@@ -3,8 +3,7 @@
  * check_target.h - the target of a health check, "tcp" or a URL such as
  * "http://127.0.0.1:8081/health", and its settings.
  */
-#ifndef RF_CORE_VALUE_CHECK_TARGET_H
-#define RF_CORE_VALUE_CHECK_TARGET_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/encoding/address.h"
@@ -64,5 +63,3 @@ RF_NODISCARD int rf_check_target_parse_untrusted(const char *text,
                                                  const struct rf_host_port *service,
                                                  struct rf_check_target *ret_target,
                                                  struct rf_error *err);
-
-#endif

@@ -7,8 +7,7 @@
  * spelling. Point 0 is never in the set, so a member has a point whatever its weight.
  * docs/reference/placements.md has the definition.
  */
-#ifndef RF_CORE_VALUE_DISABLED_H
-#define RF_CORE_VALUE_DISABLED_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -70,5 +69,3 @@ static inline void rf_disabled_toggle(char set[RF_DISABLED_SIZE_MAX + 1], uint32
     }
     set[size] = '\0';
 }
-
-#endif

@@ -5,8 +5,7 @@
  *
  * A table ends with a row whose name is NULL. `object` is the struct that the table describes.
  */
-#ifndef RF_CORE_VALUE_FIELD_H
-#define RF_CORE_VALUE_FIELD_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -121,5 +120,3 @@ bool rf_fields_are_equal(const struct rf_field *table, unsigned uses, const void
  */
 size_t rf_fields_size(const struct rf_field *table, const void *object);
 void rf_fields_put(const struct rf_field *table, void *object, char **at);
-
-#endif

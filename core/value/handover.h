@@ -3,8 +3,7 @@
  * handover.h - what a member's metadata tells about its exclusive handover. The metrics, the web UI
  * and regfast doctor all use these rules, so that they agree.
  */
-#ifndef RF_CORE_VALUE_HANDOVER_H
-#define RF_CORE_VALUE_HANDOVER_H
+#pragma once
 
 #include "core/base/slice.h"
 #include "core/value/member.h"
@@ -38,5 +37,3 @@ enum rf_handover_stage rf_member_handover_stage(const struct rf_member *member);
  * because it has the weight 0, but people are shown "joining". An operator's drain takes
  * precedence. */
 bool rf_member_is_joining(const struct rf_member *member);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * hosts.h - the values of host probing (core/probing) that members and operators see.
  */
-#ifndef RF_CORE_VALUE_HOSTS_H
-#define RF_CORE_VALUE_HOSTS_H
+#pragma once
 
 #include "core/encoding/address.h"
 
@@ -34,5 +33,3 @@ struct rf_hosts_status {
     size_t named_count;
     struct rf_host_name named[RF_HOSTS_NAMED_MAX]; /* the first of those */
 };
-
-#endif

@@ -9,8 +9,7 @@
  * connection of its PUT: it keeps the connection open, so that the registry notices a crash when it
  * closes. A "token" is an access token.
  */
-#ifndef RF_CORE_VALUE_LEASE_H
-#define RF_CORE_VALUE_LEASE_H
+#pragma once
 
 #include "core/value/check_target.h"
 #include "core/value/mark.h"
@@ -138,5 +137,3 @@ struct rf_lease_result {
     bool is_over_quota; /* with RF_ELIMIT: the limit is the quota of the writer's token */
     bool is_changed;    /* the write was more than a renewal */
 };
-
-#endif

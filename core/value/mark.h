@@ -5,8 +5,7 @@
  * A mark belongs to names, not to a process, so it outlives the restarts of its member. It is
  * identified by its group, its kind and its "subject": see rf_mark_subject.
  */
-#ifndef RF_CORE_VALUE_MARK_H
-#define RF_CORE_VALUE_MARK_H
+#pragma once
 
 #include "core/value/member.h"
 #include "core/value/pins.h"
@@ -73,5 +72,3 @@ struct rf_mark rf_mark_update(const struct rf_mark *old, const struct rf_mark *r
 /* For a deep copy, like rf_text_size and rf_text_put. */
 size_t rf_mark_texts_size(const struct rf_mark *mark);
 struct rf_mark rf_mark_put(char **at, const struct rf_mark *mark);
-
-#endif

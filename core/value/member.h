@@ -10,8 +10,7 @@
  * keeps it there because too few members are healthy. A "placement" is the algorithm that maps keys
  * to members; the members of a group choose it by vote. A "mark" is an operator's setting (mark.h).
  */
-#ifndef RF_CORE_VALUE_MEMBER_H
-#define RF_CORE_VALUE_MEMBER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -383,5 +382,3 @@ RF_NODISCARD int rf_member_check_disabled(const char *disabled_points, struct rf
  * Errors: -EINVAL names the first invalid field.
  */
 RF_NODISCARD int rf_member_check(const struct rf_member *member, struct rf_error *err);
-
-#endif

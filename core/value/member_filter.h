@@ -2,8 +2,7 @@
  *
  * member_filter.h - which members a list shows, in the APIs and on the command line.
  */
-#ifndef RF_CORE_VALUE_MEMBER_FILTER_H
-#define RF_CORE_VALUE_MEMBER_FILTER_H
+#pragma once
 
 #include "core/value/member.h"
 
@@ -34,5 +33,3 @@ static inline bool rf_member_filter_is_set(const struct rf_member_filter *filter
 /* Reads only the member's state, health, reason and metadata. Cost: O(size of its metadata). */
 bool rf_member_filter_matches(const struct rf_member_filter *filter,
                               const struct rf_member *member);
-
-#endif

@@ -9,8 +9,7 @@
  * A member's next weight travels as one such pair. So every source carries it, and registries and
  * clients that do not know it pass it on. The APIs show it as a field of its own.
  */
-#ifndef RF_CORE_VALUE_META_H
-#define RF_CORE_VALUE_META_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/base/slice.h"
@@ -136,5 +135,3 @@ RF_NODISCARD int rf_meta_add_handover(const char *meta, int32_t next_weight, con
 RF_NODISCARD int rf_meta_add_exclusive(const char *meta, bool has_secret,
                                        char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
                                        struct rf_error *err);
-
-#endif

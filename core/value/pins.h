@@ -6,8 +6,7 @@
  * that they are copied and compared like its other fields: 16 lowercase hexadecimal digits for each
  * position, in ascending order, or NULL if there is none. Only this program writes such strings.
  */
-#ifndef RF_CORE_VALUE_PINS_H
-#define RF_CORE_VALUE_PINS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -58,5 +57,3 @@ static inline char *rf_pins_set_last(char *pins, size_t index, uint64_t position
     at[RF_PIN_DIGITS] = '\0';
     return pins;
 }
-
-#endif

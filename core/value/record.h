@@ -9,8 +9,7 @@
  *
  * Threads: any thread that holds a reference may retain, derive from and release a record.
  */
-#ifndef RF_CORE_VALUE_RECORD_H
-#define RF_CORE_VALUE_RECORD_H
+#pragma once
 
 #include "core/value/member.h"
 
@@ -36,5 +35,3 @@ void rf_record_release(const struct rf_member *record);
 
 /* The bytes of the allocation, without those of the record that it was derived from. */
 size_t rf_record_size(const struct rf_member *record);
-
-#endif

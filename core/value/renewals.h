@@ -9,8 +9,7 @@
  *
  * Times are those of the table: rf_clock_boot_ns.
  */
-#ifndef RF_CORE_VALUE_RENEWALS_H
-#define RF_CORE_VALUE_RENEWALS_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -57,5 +56,3 @@ bool rf_delegation_renew(struct rf_delegation *delegation, const struct rf_renew
 /* For the table. Both return the last renewal. None succeeds after a recall. */
 struct rf_renewal rf_delegation_last(const struct rf_delegation *delegation);
 struct rf_renewal rf_delegation_recall(struct rf_delegation *delegation);
-
-#endif

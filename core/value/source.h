@@ -6,8 +6,7 @@
  * groups. Gossip, leases and imports share their groups, and the other sources do not.
  * docs/internals/extending.md explains how to add one.
  */
-#ifndef RF_CORE_VALUE_SOURCE_H
-#define RF_CORE_VALUE_SOURCE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -83,5 +82,3 @@ struct rf_external_status {
 
     char displaced[RF_EXTERNAL_TEXT_SIZE]; /* one displaced member, as an example */
 };
-
-#endif

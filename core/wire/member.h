@@ -4,8 +4,7 @@
  * watches, REGISTER and DEREGISTER. The conventions of wire.h apply, except that a decoded member
  * has copies of its strings.
  */
-#ifndef RF_CORE_WIRE_MEMBER_H
-#define RF_CORE_WIRE_MEMBER_H
+#pragma once
 
 #include "core/value/lease.h"
 #include "core/value/meta.h"
@@ -66,5 +65,3 @@ size_t rf_wire_lease_reply_encode(uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX], enu
 /* Errors: RF_EMALFORMED. */
 RF_NODISCARD int rf_wire_lease_reply_decode(const uint8_t *payload, size_t size,
                                             struct rf_wire_lease_reply *ret, struct rf_error *err);
-
-#endif

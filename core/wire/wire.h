@@ -19,8 +19,7 @@
  *   rf_wire_<op>_request_decode        when the payload has arrived
  *   rf_wire_<op>_reply_encode          for lists: _reply_begin, _reply_add, rf_wire_list_end
  */
-#ifndef RF_CORE_WIRE_WIRE_H
-#define RF_CORE_WIRE_WIRE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -719,5 +718,3 @@ RF_NODISCARD int rf_wire_watch_reply_decode(const uint8_t *payload, size_t size,
                                             struct rf_wire_watch_reply *ret, struct rf_error *err);
 /* Gives an added or changed member, or a removed member, of which only the id is set. */
 bool rf_wire_watch_next(struct rf_wire_cursor *changes, struct rf_wire_member *ret_change);
-
-#endif

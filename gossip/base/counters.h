@@ -2,8 +2,7 @@
  *
  * counters.h - the counters of a gossip node: its I/O, its SWIM layer and its Serf layer.
  */
-#ifndef RF_GOSSIP_BASE_COUNTERS_H
-#define RF_GOSSIP_BASE_COUNTERS_H
+#pragma once
 
 #include <stdint.h>
 
@@ -147,5 +146,3 @@ struct rf_serf_stats {
     RF_SERF_STATS(RF_SERF_STATS_FIELD)
 #undef RF_SERF_STATS_FIELD
 };
-
-#endif

@@ -2,8 +2,7 @@
  *
  * data_dir.h - the directory for a node's persistent state, locked by one process at a time.
  */
-#ifndef RF_GOSSIP_BASE_DATA_DIR_H
-#define RF_GOSSIP_BASE_DATA_DIR_H
+#pragma once
 
 #include "core/base/error.h"
 
@@ -22,5 +21,3 @@ struct rf_data_dir {
 RF_NODISCARD int rf_data_dir_open(const char *path, struct rf_data_dir *ret_dir,
                                   struct rf_error *err);
 void rf_data_dir_close(struct rf_data_dir *dir);
-
-#endif

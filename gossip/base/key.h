@@ -2,8 +2,7 @@
  *
  * key.h - gossip encryption keys in base64, and the steps of turning encryption on.
  */
-#ifndef RF_GOSSIP_BASE_KEY_H
-#define RF_GOSSIP_BASE_KEY_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -51,5 +50,3 @@ enum rf_key_store {
 
 /* "unknown", "file", "read-only", "memory", "locked", "plaintext", NULL. Nodes send these. */
 extern const char *const rf_key_store_names[];
-
-#endif

@@ -2,8 +2,7 @@
  *
  * limits.h - default ports and limits of a gossip node.
  */
-#ifndef RF_GOSSIP_BASE_LIMITS_H
-#define RF_GOSSIP_BASE_LIMITS_H
+#pragma once
 
 enum {
     RF_GOSSIP_PORT_DEFAULT = 7370,     /* a registry's gossip port; Serf agents use 7946 */
@@ -26,5 +25,3 @@ enum {
     RF_GOSSIP_KEYS_REPORTED_MAX = 256, /* distinct keys in a report; the rest are omitted */
     RF_GOSSIP_KEY_TEXT_SIZE = 45,      /* base64 of 32 bytes, and a NUL */
 };
-
-#endif

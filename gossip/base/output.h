@@ -2,8 +2,7 @@
  *
  * output.h - actions that the gossip state machines request from their driver, in order.
  */
-#ifndef RF_GOSSIP_BASE_OUTPUT_H
-#define RF_GOSSIP_BASE_OUTPUT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -119,5 +118,3 @@ void rf_output_notice(struct rf_records *outputs, enum rf_notice notice, struct 
 
 /* Pops the next output, or returns false. Its pointers are valid until the next put or clear. */
 bool rf_output_next(struct rf_records *outputs, struct rf_output *ret_output);
-
-#endif

@@ -6,8 +6,7 @@
  * It carries the driver's outputs (output.h) and the SWIM layer's events for the Serf layer
  * (gossip/swim/swim.h). A zeroed list is empty.
  */
-#ifndef RF_GOSSIP_BASE_RECORDS_H
-#define RF_GOSSIP_BASE_RECORDS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -48,5 +47,3 @@ bool rf_records_next(struct rf_records *records, void *ret_record, size_t record
 
 /* Returns and clears `is_lost`. */
 bool rf_records_take_lost(struct rf_records *records);
-
-#endif

@@ -8,8 +8,7 @@
  * The profiles are memberlist's DefaultLANConfig, DefaultWANConfig and DefaultLocalConfig, with
  * Serf's DefaultConfig. Their values that are not tunable are in swim.c and serf.c.
  */
-#ifndef RF_GOSSIP_BASE_SETTINGS_H
-#define RF_GOSSIP_BASE_SETTINGS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -149,5 +148,3 @@ RF_NODISCARD int rf_settings_check(const struct rf_setting_range *ranges, size_t
 /* Formats a value in the table's units as an option would give it. Returns `ret_text`. */
 const char *rf_setting_format(const struct rf_gossip_setting_info *info, uint64_t value,
                               char ret_text[RF_DURATION_TEXT_SIZE]);
-
-#endif

@@ -5,8 +5,7 @@
  * Decoded slices borrow from the input. Encoders write one canonical form (sorted keys, shortest
  * integers, raw strings), so equal values give equal bytes. Allocation-free and thread-safe.
  */
-#ifndef RF_GOSSIP_CODEC_MESSAGE_H
-#define RF_GOSSIP_CODEC_MESSAGE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -215,5 +214,3 @@ RF_NODISCARD int rf_push_node_state_decode(struct rf_unpacker *unpacker,
                                            struct rf_push_node_state *ret_state);
 RF_NODISCARD int rf_user_msg_header_decode(struct rf_unpacker *unpacker,
                                            struct rf_user_msg_header *ret_header);
-
-#endif

@@ -8,8 +8,7 @@
  * borrows slices from the packet, limits the depth, and checks counts before anything is allocated.
  * Messages are described by field tables that drive both reader and writer.
  */
-#ifndef RF_GOSSIP_CODEC_MSGPACK_H
-#define RF_GOSSIP_CODEC_MSGPACK_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -191,5 +190,3 @@ bool rf_cursor_next_uint(struct rf_cursor *cursor, struct rf_slice *ret_key, uin
 /* Writes an array of raws: Filters, Keys, LeftMembers. Returns its size or -ENOBUFS. */
 RF_NODISCARD int rf_pack_raws(struct rf_packer *packer, const struct rf_slice *values,
                               size_t count);
-
-#endif

@@ -7,8 +7,7 @@
  * and thread-safe. Lists (filters, keys, tags, events) stay encoded and are read with cursors.
  * Decoding validates them, so a cursor sees every entry.
  */
-#ifndef RF_GOSSIP_CODEC_SERF_MESSAGE_H
-#define RF_GOSSIP_CODEC_SERF_MESSAGE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -199,5 +198,3 @@ bool rf_serf_next_event(struct rf_cursor *cursor, struct rf_slice *ret_name,
 void rf_serf_pack_slot_begin(struct rf_packer *packer, uint32_t events_count);
 void rf_serf_pack_event(struct rf_packer *packer, struct rf_slice name, struct rf_slice payload);
 void rf_serf_pack_slot_end(struct rf_packer *packer, uint64_t ltime);
-
-#endif

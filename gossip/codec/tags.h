@@ -6,8 +6,7 @@
  * Other nodes' metadata is forwarded verbatim, and ours is encoded once per change, because a node
  * refutes any metadata about itself that differs by a byte.
  */
-#ifndef RF_GOSSIP_CODEC_TAGS_H
-#define RF_GOSSIP_CODEC_TAGS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -52,5 +51,3 @@ struct rf_slice rf_tags_value(struct rf_slice meta, const char *name);
  * Returns its size. Errors: as rf_tags_encode. */
 RF_NODISCARD int rf_tags_replace(struct rf_slice meta, const char *name, struct rf_slice value,
                                  struct rf_packer *packer);
-
-#endif

@@ -5,8 +5,7 @@
  * The keys decrypt all gossip of the cluster, so only the file's owner may read it. It is replaced
  * atomically.
  */
-#ifndef RF_GOSSIP_DISK_KEYRING_FILE_H
-#define RF_GOSSIP_DISK_KEYRING_FILE_H
+#pragma once
 
 #include <stddef.h>
 
@@ -46,5 +45,3 @@ RF_NODISCARD int rf_keyring_file_save(const char *path, const struct rf_keyring 
 /* Whether the file exists, its mode lets its owner write, and it can be replaced. Blocks on the
  * disk. */
 bool rf_keyring_file_is_writable(const char *path);
-
-#endif

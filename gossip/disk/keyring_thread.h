@@ -8,8 +8,7 @@
  * Threads: the gossip thread only; any thread may call new and free while it is not running. Only
  *          free blocks, for at most RF_DISK_TIMEOUT_MS.
  */
-#ifndef RF_GOSSIP_DISK_KEYRING_THREAD_H
-#define RF_GOSSIP_DISK_KEYRING_THREAD_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -41,5 +40,3 @@ void rf_keyring_thread_check(struct rf_keyring_thread *thread);
  * load. */
 bool rf_keyring_thread_poll(struct rf_keyring_thread *thread, int *ret_code, struct rf_error *err,
                             struct rf_keyring **ret_keyring);
-
-#endif

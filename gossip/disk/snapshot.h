@@ -18,8 +18,7 @@
  *
  * Pure: no file, clock or thread. rf_serf_config.restore (serf.h) restores a node from it.
  */
-#ifndef RF_GOSSIP_DISK_SNAPSHOT_H
-#define RF_GOSSIP_DISK_SNAPSHOT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -75,5 +74,3 @@ size_t rf_snapshot_put_clocks(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX],
 size_t rf_snapshot_put_member(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], struct rf_slice name,
                               const struct rf_address *address, bool is_alive);
 size_t rf_snapshot_put_remove(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], struct rf_slice name);
-
-#endif

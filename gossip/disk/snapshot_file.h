@@ -10,8 +10,7 @@
  * written to "members.snapshot.new", synced and renamed. Appends are not synced, so a power failure
  * may lose the last records.
  */
-#ifndef RF_GOSSIP_DISK_SNAPSHOT_FILE_H
-#define RF_GOSSIP_DISK_SNAPSHOT_FILE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -68,5 +67,3 @@ void rf_snapshot_file_submit(struct rf_snapshot_file *file, struct rf_snapshot_b
 /* Takes ownership of `bytes`, even on failure. Returns NULL if out of memory. */
 struct rf_snapshot_batch *rf_snapshot_batch_new(uint8_t *bytes, size_t size, bool is_full);
 void rf_snapshot_batch_free(struct rf_snapshot_batch *batch); /* accepts NULL */
-
-#endif

@@ -6,8 +6,7 @@
  * RF_DISK_TIMEOUT_MS for it, and then abandons it. The thread then owns its state, and frees it if
  * it ever resumes.
  */
-#ifndef RF_GOSSIP_DISK_THREAD_H
-#define RF_GOSSIP_DISK_THREAD_H
+#pragma once
 
 #include <pthread.h>
 #include <semaphore.h>
@@ -49,5 +48,3 @@ bool rf_disk_thread_end(struct rf_disk_thread *thread);
 bool rf_disk_thread_lock_owner(struct rf_disk_thread *thread);
 void rf_disk_thread_unlock_owner(struct rf_disk_thread *thread);
 bool rf_disk_thread_is_abandoned(const struct rf_disk_thread *thread);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * compress.h - memberlist's compress message, which wraps another message in packets and streams.
  */
-#ifndef RF_GOSSIP_ENVELOPE_COMPRESS_H
-#define RF_GOSSIP_ENVELOPE_COMPRESS_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/base/slice.h"
@@ -28,5 +27,3 @@ RF_NODISCARD int rf_compress_encode(struct rf_lzw_workspace *workspace, struct r
  */
 RF_NODISCARD int rf_compress_inflate(const struct rf_compress *compress, uint8_t *ret_output,
                                      size_t ret_size_max);
-
-#endif

@@ -5,8 +5,7 @@
  * Version 1 encrypts the plaintext as it is. Version 0, of memberlist protocol 1, adds PKCS#7
  * padding: 1 to 16 bytes, each holding that count. We send version 1 and accept both.
  */
-#ifndef RF_GOSSIP_ENVELOPE_CRYPT_H
-#define RF_GOSSIP_ENVELOPE_CRYPT_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -51,5 +50,3 @@ RF_NODISCARD int rf_crypt_open(struct rf_keyring *keyring, struct rf_slice blob,
 RF_NODISCARD int rf_crypt_seal(struct rf_keyring *keyring, int version, const uint8_t *nonce,
                                struct rf_slice plain, struct rf_crypt_data data, uint8_t *ret_blob,
                                size_t ret_blob_size_max);
-
-#endif

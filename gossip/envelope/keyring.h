@@ -7,8 +7,7 @@
  *
  * Not thread-safe. That includes crypt.h, which uses the cipher contexts stored here.
  */
-#ifndef RF_GOSSIP_ENVELOPE_KEYRING_H
-#define RF_GOSSIP_ENVELOPE_KEYRING_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -64,5 +63,3 @@ void rf_keyring_set_verify(struct rf_keyring *keyring, bool incoming, bool outgo
 /* Whether incoming messages must be encrypted, and whether outgoing ones are. False for NULL. */
 bool rf_keyring_verifies_incoming(const struct rf_keyring *keyring);
 bool rf_keyring_encrypts_outgoing(const struct rf_keyring *keyring);
-
-#endif

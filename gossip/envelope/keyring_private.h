@@ -2,8 +2,7 @@
  *
  * keyring_private.h - shared by keyring.c and crypt.c.
  */
-#ifndef RF_GOSSIP_ENVELOPE_KEYRING_PRIVATE_H
-#define RF_GOSSIP_ENVELOPE_KEYRING_PRIVATE_H
+#pragma once
 
 #include <openssl/evp.h>
 
@@ -22,5 +21,3 @@ struct rf_keyring {
     bool verify_incoming;
     bool verify_outgoing;
 };
-
-#endif

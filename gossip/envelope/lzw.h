@@ -6,8 +6,7 @@
  * See "A Technique for High-Performance Data Compression", Computer 17(6), 1984. The encoder's
  * output is byte-identical to Go's.
  */
-#ifndef RF_GOSSIP_ENVELOPE_LZW_H
-#define RF_GOSSIP_ENVELOPE_LZW_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -40,5 +39,3 @@ RF_NODISCARD int rf_lzw_encode(struct rf_lzw_workspace *workspace, struct rf_sli
  * Errors: RF_EMALFORMED invalid code, or no end code; RF_ELIMIT it exceeds `ret_size_max`.
  */
 RF_NODISCARD int rf_lzw_decode(struct rf_slice input, uint8_t *ret_output, size_t ret_size_max);
-
-#endif

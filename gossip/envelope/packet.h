@@ -5,8 +5,7 @@
  *
  * Pure and allocation-free: the caller supplies the buffers. Use one struct per thread.
  */
-#ifndef RF_GOSSIP_ENVELOPE_PACKET_H
-#define RF_GOSSIP_ENVELOPE_PACKET_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -105,5 +104,3 @@ RF_NODISCARD int rf_packet_seal(const struct rf_envelope *envelope,
                                 const struct rf_packet_options *options,
                                 struct rf_lzw_workspace *workspace, struct rf_slice message,
                                 uint8_t *ret_data, size_t ret_size_max);
-
-#endif

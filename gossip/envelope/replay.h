@@ -10,8 +10,7 @@
  * Add only nonces of authenticated messages. They are stored as seeded 64-bit fingerprints. A
  * collision, once in 10^14 messages with 131 072 entries, costs one message.
  */
-#ifndef RF_GOSSIP_ENVELOPE_REPLAY_H
-#define RF_GOSSIP_ENVELOPE_REPLAY_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -40,5 +39,3 @@ void rf_replay_fini(struct rf_replay *replay); /* accepts a zeroed struct */
 /* Records the nonce, and returns false if it was seen before. Returns true if out of memory.
  * O(1). */
 bool rf_replay_is_new(struct rf_replay *replay, const uint8_t nonce[RF_NONCE_SIZE]);
-
-#endif

@@ -6,8 +6,7 @@
  * incremental. Its memory grows only with the bytes received, and with their decompressed size,
  * which is measured first. A length field alone reserves nothing.
  */
-#ifndef RF_GOSSIP_ENVELOPE_STREAM_H
-#define RF_GOSSIP_ENVELOPE_STREAM_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -160,5 +159,3 @@ RF_NODISCARD int rf_stream_seal(const struct rf_envelope *envelope,
                                 const struct rf_stream_options *options,
                                 struct rf_lzw_workspace *workspace, struct rf_slice message,
                                 uint8_t *ret_data, size_t ret_size_max);
-
-#endif

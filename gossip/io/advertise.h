@@ -6,8 +6,7 @@
  * An address without a host is completed with this host's address, and follows its changes. Pure
  * except for rf_own_address and rf_server_address_update, which query the kernel.
  */
-#ifndef RF_GOSSIP_IO_ADVERTISE_H
-#define RF_GOSSIP_IO_ADVERTISE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -65,5 +64,3 @@ RF_NODISCARD int rf_advertise_set_tags(struct rf_advertise *advertise, struct rf
 bool rf_advertise_poll(struct rf_advertise *advertise, const struct rf_address *peer,
                        uint8_t ret_meta[RF_META_SIZE_MAX], size_t *ret_meta_size,
                        const struct rf_log *log);
-
-#endif

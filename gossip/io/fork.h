@@ -7,8 +7,7 @@
  * move. So the child closes them before fork(2) returns. The parent is unaffected: there is no
  * shutdown(2), and no change to the shared epoll set.
  */
-#ifndef RF_GOSSIP_IO_FORK_H
-#define RF_GOSSIP_IO_FORK_H
+#pragma once
 
 #include "core/base/error.h"
 #include "gossip/io/sockets.h"
@@ -32,5 +31,3 @@ void rf_fork_guard_replace(struct rf_fork_guard *guard, const struct rf_gossip_s
  * Threads: any. Waits for a fork in progress.
  */
 void rf_fork_guard_remove(const struct rf_fork_guard *guard);
-
-#endif

@@ -7,8 +7,7 @@
  *
  * Threads: the gossip thread only.
  */
-#ifndef RF_GOSSIP_IO_RECEIVER_H
-#define RF_GOSSIP_IO_RECEIVER_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -43,5 +42,3 @@ struct rf_datagram rf_receiver_datagram(const struct rf_receiver *receiver, int 
 
 /* Returns the number of datagrams dropped because the socket buffer was full; 0 if unavailable. */
 uint32_t rf_receiver_lost_count(int fd);
-
-#endif

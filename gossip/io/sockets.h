@@ -2,8 +2,7 @@
  *
  * sockets.h - a gossip node's UDP socket and TCP listener, which share one port.
  */
-#ifndef RF_GOSSIP_IO_SOCKETS_H
-#define RF_GOSSIP_IO_SOCKETS_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/encoding/address.h"
@@ -30,5 +29,3 @@ RF_NODISCARD int rf_gossip_sockets_open(const struct rf_address *bind,
                                         struct rf_error *err);
 
 void rf_gossip_sockets_close(struct rf_gossip_sockets *sockets);
-
-#endif

@@ -12,8 +12,7 @@
  *
  * Threads: the gossip thread only.
  */
-#ifndef RF_GOSSIP_IO_STREAMS_H
-#define RF_GOSSIP_IO_STREAMS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -99,5 +98,3 @@ void rf_streams_close(struct rf_streams *streams, int slot); /* accepts -1 */
 /* Closes a child process's copies of the descriptors, and nothing else. Call it only from a fork(2)
  * handler: later the numbers may have been reused. */
 void rf_streams_close_in_child(struct rf_streams *streams);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * config.h - converts the settings (gossip/base/settings.h) and tags for the state machines.
  */
-#ifndef RF_GOSSIP_NODE_CONFIG_H
-#define RF_GOSSIP_NODE_CONFIG_H
+#pragma once
 
 #include "gossip/codec/tags.h"
 #include "gossip/gossip.h"
@@ -38,5 +37,3 @@ RF_NODISCARD int rf_driver_tags_with_health(struct rf_slice tags,
                                             const struct rf_gossip_health *health, size_t count,
                                             uint8_t ret_tags[RF_META_SIZE_MAX],
                                             struct rf_error *err);
-
-#endif

@@ -7,8 +7,7 @@
  * thread stores it in the slot and resumes queueing. The list thus follows all events that it
  * reflects and precedes all others, and neither thread waits for the other.
  */
-#ifndef RF_GOSSIP_NODE_EVENTS_H
-#define RF_GOSSIP_NODE_EVENTS_H
+#pragma once
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -54,5 +53,3 @@ void rf_events_announce(struct rf_events *events);
 /* Returns the next event, or NULL. Sets *ret_wake if it just requested the list; the caller must
  * then wake the gossip thread. */
 struct rf_gossip_event *rf_events_take(struct rf_events *events, bool *ret_wake);
-
-#endif

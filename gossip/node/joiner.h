@@ -30,8 +30,7 @@
  *
  * Threads: the gossip thread only. Never blocks; see core/os/resolver.h.
  */
-#ifndef RF_GOSSIP_NODE_JOINER_H
-#define RF_GOSSIP_NODE_JOINER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -196,5 +195,3 @@ uint64_t rf_joiner_deadline_ns(const struct rf_joiner *joiner); /* UINT64_MAX: n
  * host.
  */
 RF_NODISCARD int rf_joiner_stay_on_host(struct rf_joiner *joiner, struct rf_error *err);
-
-#endif

@@ -5,8 +5,7 @@
  * Each is a single allocation, so that any thread can free it with one call. A list is the field
  * `members` of an event.
  */
-#ifndef RF_GOSSIP_NODE_MEMBER_LIST_H
-#define RF_GOSSIP_NODE_MEMBER_LIST_H
+#pragma once
 
 #include "gossip/gossip.h"
 #include "gossip/serf/serf.h"
@@ -20,5 +19,3 @@ struct rf_gossip_event *rf_member_event_new(enum rf_gossip_event_kind kind,
 
 /* An RF_GOSSIP_EVENT_RESYNC with all members. NULL if out of memory. */
 struct rf_gossip_event *rf_member_event_resync_new(const struct rf_serf *serf);
-
-#endif

@@ -16,8 +16,7 @@
  * configured address to join. A field that ends in `_wanted` asks the gossip thread for a change,
  * and one that ends in `_at_ns` is the time at which something is next due.
  */
-#ifndef RF_GOSSIP_NODE_NODE_H
-#define RF_GOSSIP_NODE_NODE_H
+#pragma once
 
 #include <pthread.h>
 #include <semaphore.h>
@@ -336,5 +335,3 @@ void rf_driver_log(struct rf_gossip *gossip, enum rf_driver_topic topic, enum rf
                    const char *format, ...) RF_PRINTF(4, 5);
 void rf_driver_log_member(struct rf_gossip *gossip, const struct rf_output *output);
 void rf_driver_log_notice(struct rf_gossip *gossip, const struct rf_output *output);
-
-#endif

@@ -11,8 +11,7 @@
  * its gossip port, and another seed has the same domain. A name without such a sibling may stand
  * for the whole cluster. The rule does not apply if any other seed may be this node.
  */
-#ifndef RF_GOSSIP_NODE_SEED_COUNT_H
-#define RF_GOSSIP_NODE_SEED_COUNT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -48,5 +47,3 @@ size_t rf_seed_nodes_unknown_count(const struct rf_seed_nodes *nodes);
 
 /* Returns true if one of the first `count` targets is that registry. */
 bool rf_seed_nodes_has(const struct rf_seed_nodes *nodes, size_t count, uint64_t registry_id);
-
-#endif

@@ -13,8 +13,7 @@
  *
  * Declarations are grouped by file, lowest layer first. A file calls only those listed before it.
  */
-#ifndef RF_GOSSIP_SERF_PRIVATE_H
-#define RF_GOSSIP_SERF_PRIVATE_H
+#pragma once
 
 #include "core/base/list.h"
 #include "core/value/member.h"
@@ -395,5 +394,3 @@ void rf_serf_drain(struct rf_serf *serf); /* handles the SWIM layer's pending ev
 
 /* exchange.c */
 void rf_serf_exchanges_tick(struct rf_serf *serf);
-
-#endif

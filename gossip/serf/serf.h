@@ -18,8 +18,7 @@
  * Memory grows with members and queues up to the configured limits; the excess is dropped and
  * counted. Not thread-safe.
  */
-#ifndef RF_GOSSIP_SERF_SERF_H
-#define RF_GOSSIP_SERF_SERF_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -336,5 +335,3 @@ bool rf_serf_is_waiting(const struct rf_serf *serf);
 bool rf_serf_is_alone(const struct rf_serf *serf);
 
 void rf_serf_get_stats(const struct rf_serf *serf, struct rf_serf_stats *ret_stats);
-
-#endif

@@ -22,8 +22,7 @@
  *
  * Declarations are grouped by file, lowest layer first. A file calls only those listed before it.
  */
-#ifndef RF_GOSSIP_SWIM_PRIVATE_H
-#define RF_GOSSIP_SWIM_PRIVATE_H
+#pragma once
 
 #include "core/base/list.h"
 #include "gossip/swim/swim.h"
@@ -535,5 +534,3 @@ void rf_swim_verify_exchanged(struct rf_swim *swim,
                               uint64_t now_ns); /* a push/pull has succeeded */
 void rf_swim_verify_tick(struct rf_swim *swim, uint64_t now_ns);
 uint64_t rf_swim_verify_deadline_ns(const struct rf_swim *swim);
-
-#endif

@@ -12,8 +12,7 @@
  * Memory grows with the number of nodes, up to the configured limits. If an allocation fails, the
  * message that needed it is dropped and counted. Not thread-safe.
  */
-#ifndef RF_GOSSIP_SWIM_SWIM_H
-#define RF_GOSSIP_SWIM_SWIM_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -323,5 +322,3 @@ bool rf_swim_is_self(const struct rf_swim *swim, struct rf_slice name);
 
 /* Counters and gauges. */
 void rf_swim_get_stats(const struct rf_swim *swim, struct rf_swim_stats *ret_stats);
-
-#endif

@@ -5,8 +5,7 @@
  * An IPv4 address and its IPv4-mapped form are equal here. Several nodes may share an address. The
  * hash is seeded because addresses come from the network.
  */
-#ifndef RF_GOSSIP_TABLE_ADDRESS_INDEX_H
-#define RF_GOSSIP_TABLE_ADDRESS_INDEX_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -51,5 +50,3 @@ void rf_address_index_remove(struct rf_address_index *index, struct rf_address_l
 struct rf_address_link *rf_address_index_find(const struct rf_address_index *index,
                                               const struct rf_address *address,
                                               const struct rf_address_link *after);
-
-#endif

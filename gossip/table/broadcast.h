@@ -6,8 +6,7 @@
  * a single pass of binary searches. An insertion moves at most 32 KiB of pointers in a queue of
  * 4096, which takes about a microsecond; memberlist's B-tree would cost a cache miss per level.
  */
-#ifndef RF_GOSSIP_TABLE_BROADCAST_H
-#define RF_GOSSIP_TABLE_BROADCAST_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -85,5 +84,3 @@ uint32_t rf_broadcast_transmits_max(const struct rf_broadcast_queue *queue);
 
 /* Asserts order, bounds and names. O(count). */
 void rf_broadcast_check(const struct rf_broadcast_queue *queue);
-
-#endif

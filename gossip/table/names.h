@@ -5,8 +5,7 @@
  * Names come from the network, so the hash is seeded against hash flooding. The table imposes no
  * order, so it cannot make a run depend on memory addresses.
  */
-#ifndef RF_GOSSIP_TABLE_NAMES_H
-#define RF_GOSSIP_TABLE_NAMES_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -41,5 +40,3 @@ bool rf_name_table_insert(struct rf_name_table *table, struct rf_name_link *link
 
 /* The item must be in the table. */
 void rf_name_table_remove(struct rf_name_table *table, struct rf_name_link *link);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * nodes.h - the SWIM node table: indexed by name and address, with a list for random selection.
  */
-#ifndef RF_GOSSIP_TABLE_NODES_H
-#define RF_GOSSIP_TABLE_NODES_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -121,5 +120,3 @@ size_t rf_node_table_pick(const struct rf_node_table *table, struct rf_random *r
 
 /* Predicate for rf_node_table_pick: the node is alive and is not `context`. */
 bool rf_node_is_alive_other(const struct rf_node *node, const void *context);
-
-#endif

@@ -5,8 +5,7 @@
  *
  * Not thread-safe.
  */
-#ifndef RF_GOSSIP_TABLE_PREVIOUS_NODES_H
-#define RF_GOSSIP_TABLE_PREVIOUS_NODES_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -53,5 +52,3 @@ void rf_previous_nodes_clear(struct rf_previous_nodes *previous);
 
 /* Shuffles the list, with the nodes that were alive first. */
 void rf_previous_nodes_shuffle(struct rf_previous_nodes *previous, struct rf_random *random);
-
-#endif

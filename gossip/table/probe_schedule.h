@@ -15,8 +15,7 @@
  * within 2n - 3 intervals, as in "SWIM", DSN 2002, section 4.3. The stride of d changes with each
  * round, so that a node that skips every other probe does not always skip the same targets.
  */
-#ifndef RF_GOSSIP_TABLE_PROBE_SCHEDULE_H
-#define RF_GOSSIP_TABLE_PROBE_SCHEDULE_H
+#pragma once
 
 #include "gossip/table/nodes.h"
 
@@ -36,5 +35,3 @@ struct rf_node *rf_probe_schedule_target(struct rf_probe_schedule *schedule,
                                          const struct rf_node *self, uint64_t interval);
 
 void rf_probe_schedule_fini(struct rf_probe_schedule *schedule);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * After a mass failure most randomly chosen members are dead, whereas these are probably alive.
  */
-#ifndef RF_GOSSIP_TABLE_RECENT_SENDERS_H
-#define RF_GOSSIP_TABLE_RECENT_SENDERS_H
+#pragma once
 
 #include "gossip/table/nodes.h"
 
@@ -30,5 +29,3 @@ size_t rf_recent_senders_pick(const struct rf_recent_senders *recent,
                               const struct rf_node_table *nodes, uint64_t since_ns,
                               bool (*is_wanted)(const struct rf_node *node, const void *context),
                               const void *context, struct rf_node **ret_picks, size_t picks_max);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * suspects.h - a min-heap of suspect nodes, ordered by suspicion deadline.
  */
-#ifndef RF_GOSSIP_TABLE_SUSPECTS_H
-#define RF_GOSSIP_TABLE_SUSPECTS_H
+#pragma once
 
 #include "gossip/table/nodes.h"
 
@@ -28,5 +27,3 @@ void rf_suspects_decrease(struct rf_suspects *suspects, struct rf_node *node);
 
 /* Applies rf_suspicion_shift to every suspect. */
 void rf_suspects_shift(struct rf_suspects *suspects, uint64_t pause_ns, uint64_t floor_ns);
-
-#endif

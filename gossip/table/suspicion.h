@@ -5,8 +5,7 @@
  * See "Lifeguard: Local Health Awareness for More Accurate Failure Detection", DSN-W 2018, section
  * IV-B.
  */
-#ifndef RF_GOSSIP_TABLE_SUSPICION_H
-#define RF_GOSSIP_TABLE_SUSPICION_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -57,5 +56,3 @@ void rf_suspicion_shift(struct rf_suspicion *suspicion, uint64_t pause_ns, uint6
 
 /* Returns the total timeout for that number of confirmations. */
 uint64_t rf_suspicion_timeout_ns(const struct rf_suspicion_params *params, uint32_t confirmations);
-
-#endif

@@ -6,8 +6,7 @@
  * therefore agrees with other registries only if all members advertise 10000, as its own services
  * do.
  */
-#ifndef RF_GOSSIP_TABLE_WEIGHT_STATS_H
-#define RF_GOSSIP_TABLE_WEIGHT_STATS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -37,5 +36,3 @@ bool rf_weight_stats_wants_go_weight(const struct rf_weight_stats *weights);
 
 /* Errors: -EPERM the cluster has a Go registry, and the service gives a weight other than 10000. */
 RF_NODISCARD int rf_weight_stats_check(const struct rf_weight_stats *weights, struct rf_error *err);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * api.h - the entry point from HTTP/1.1 and HTTP/2 into the HTTP and gRPC APIs.
  */
-#ifndef RF_NET_API_API_H
-#define RF_NET_API_API_H
+#pragma once
 
 #include "net/rpc/wait.h"
 
@@ -20,5 +19,3 @@ void rf_api_admit(struct rf_rpc *call, const struct rf_service_context *context)
  * Cost: does not grow with a group or the catalog.
  */
 size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *context);
-
-#endif

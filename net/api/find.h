@@ -6,8 +6,7 @@
  * failed, or, where noted, is suspended. Either way, the handler must return. It runs again when a
  * suspended call is due (net/rpc/call.h).
  */
-#ifndef RF_NET_API_FIND_H
-#define RF_NET_API_FIND_H
+#pragma once
 
 #include "core/value/meta.h"
 #include "net/rpc/body.h"
@@ -122,5 +121,3 @@ void rf_api_count_keys(const struct rf_service_context *context, const struct rf
 const struct rf_batch *rf_api_match_keys(struct rf_rpc *call, const struct rf_without *without,
                                          const struct rf_group *next, const struct rf_slice *keys,
                                          size_t count);
-
-#endif

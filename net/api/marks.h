@@ -2,8 +2,7 @@
  *
  * marks.h - what HTTP and gRPC share in setting and listing an operator's marks.
  */
-#ifndef RF_NET_API_MARKS_H
-#define RF_NET_API_MARKS_H
+#pragma once
 
 #include "net/rpc/call.h"
 #include "net/service/write/write.h"
@@ -32,5 +31,3 @@ struct rf_mark_query {
 typedef void rf_api_mark_visitor(void *argument, const struct rf_mark *mark, const char *state);
 void rf_api_visit_marks(const struct rf_rpc *call, const struct rf_service_context *context,
                         struct rf_mark_query query, rf_api_mark_visitor *visit, void *argument);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * routes.h - the table of HTTP routes.
  */
-#ifndef RF_NET_API_ROUTES_H
-#define RF_NET_API_ROUTES_H
+#pragma once
 
 #include "net/rpc/router.h"
 
@@ -15,5 +14,3 @@ void rf_routes_admit(struct rf_rpc *call, const struct rf_service_context *conte
 
 /* Routes a call whose request is complete. */
 void rf_routes_answer(struct rf_rpc *call, const struct rf_service_context *context);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * alarms.h - a binary min-heap of deadlines. Threads: one.
  */
-#ifndef RF_NET_BASE_ALARMS_H
-#define RF_NET_BASE_ALARMS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -61,5 +60,3 @@ static inline uint64_t rf_alarms_deadline_ns(const struct rf_alarms *alarms)
 {
     return alarms->count == 0 ? UINT64_MAX : alarms->heap[0].deadline_ns;
 }
-
-#endif

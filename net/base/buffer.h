@@ -6,8 +6,7 @@
  * connection, and large for replies. Anything larger is allocated at its own size. An idle
  * connection holds no buffer.
  */
-#ifndef RF_NET_BASE_BUFFER_H
-#define RF_NET_BASE_BUFFER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -105,5 +104,3 @@ static inline size_t rf_buffer_space(const struct rf_buffer *buffer)
 {
     return buffer->size_max - buffer->end;
 }
-
-#endif

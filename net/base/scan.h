@@ -2,8 +2,7 @@
  *
  * scan.h - parsing helpers for slices of a request, which are not NUL-terminated.
  */
-#ifndef RF_NET_BASE_SCAN_H
-#define RF_NET_BASE_SCAN_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -59,5 +58,3 @@ bool rf_scan_unescape(struct rf_slice text, char plus, uint8_t *out, struct rf_s
 /* RF_QUOTED for a slice, up to its first NUL. */
 #define RF_SCAN_QUOTED(text) rf_scan_quote((text), (char[RF_QUOTE_SIZE]){""})
 const char *rf_scan_quote(struct rf_slice text, char quoted[RF_QUOTE_SIZE]);
-
-#endif

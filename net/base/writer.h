@@ -6,8 +6,7 @@
  * While the pool is critical, a writer is limited to a small buffer, so lookups still succeed but
  * long lists fail.
  */
-#ifndef RF_NET_BASE_WRITER_H
-#define RF_NET_BASE_WRITER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -96,5 +95,3 @@ enum { RF_DECIMAL_SIZE = 21 };
 
 /* Writes a number and a NUL, several times faster than snprintf. Returns a pointer to the NUL. */
 char *rf_decimal(char *text, uint64_t number);
-
-#endif

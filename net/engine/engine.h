@@ -10,8 +10,7 @@
  * An engine never calls back into the worker. It belongs to the thread that created it; other
  * threads may call only rf_engine_wake. Socket operations cannot fail: errors arrive as events.
  */
-#ifndef RF_NET_ENGINE_ENGINE_H
-#define RF_NET_ENGINE_ENGINE_H
+#pragma once
 
 #include <errno.h>
 #include <stdbool.h>
@@ -203,5 +202,3 @@ static inline void rf_engine_wake(struct rf_engine *engine)
     /* EAGAIN means that the counter is saturated, so a wake-up is pending anyway. */
     RF_ASSERT(code == 0 || errno == EAGAIN);
 }
-
-#endif

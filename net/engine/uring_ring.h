@@ -3,8 +3,7 @@
  * uring_ring.h - ring setup, waiting and provided buffers, shared by the io_uring engine, its probe
  * and the benchmark.
  */
-#ifndef RF_NET_ENGINE_URING_RING_H
-#define RF_NET_ENGINE_URING_RING_H
+#pragma once
 
 #include <liburing.h>
 #include <stdbool.h>
@@ -58,5 +57,3 @@ static inline void rf_uring_buffers_recycle(struct rf_uring_buffers *buffers, un
                           (unsigned short)id, io_uring_buf_ring_mask(buffers->count), 0);
     io_uring_buf_ring_advance(buffers->ring, 1);
 }
-
-#endif

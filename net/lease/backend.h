@@ -8,8 +8,7 @@
  *
  * Threads: any thread that holds the lock of struct rf_lease_shared. No function blocks.
  */
-#ifndef RF_NET_LEASE_BACKEND_H
-#define RF_NET_LEASE_BACKEND_H
+#pragma once
 
 #include "net/lease/shared.h"
 #include "net/service/write/write_queue.h"
@@ -69,5 +68,3 @@ static inline struct rf_lease_backend *rf_lease_backend(const struct rf_lease_sh
 {
     return shared->backends[shared->backends_count - 1];
 }
-
-#endif

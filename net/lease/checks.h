@@ -5,8 +5,7 @@
  * The backends (backend.h) provide the list of members that this registry must check. The thread
  * also runs the probes that detect crashed members (probes.h).
  */
-#ifndef RF_NET_LEASE_CHECKS_H
-#define RF_NET_LEASE_CHECKS_H
+#pragma once
 
 #include "core/base/map.h"
 #include "net/lease/probes.h"
@@ -48,5 +47,3 @@ RF_NODISCARD int rf_checks_start(struct rf_checks *checks, struct rf_lease_share
 
 /* Frees the checks. The thread must not be running. */
 void rf_checks_fini(struct rf_checks *checks);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * host_prober.h - the thread that sends the probes of core/lease/hosts.h, and reports the answers.
  */
-#ifndef RF_NET_LEASE_HOST_PROBER_H
-#define RF_NET_LEASE_HOST_PROBER_H
+#pragma once
 
 #include "net/lease/shared.h"
 
@@ -22,5 +21,3 @@ RF_NODISCARD int rf_host_prober_start(struct rf_lease_shared *shared, uint16_t p
 
 /* Stops the thread first. Accepts NULL. */
 void rf_host_prober_free(struct rf_host_prober *prober);
-
-#endif

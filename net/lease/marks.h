@@ -6,8 +6,7 @@
  * Threads: the reconciler thread, with the lock of struct rf_lease_shared held, unless noted
  * otherwise.
  */
-#ifndef RF_NET_LEASE_MARKS_H
-#define RF_NET_LEASE_MARKS_H
+#pragma once
 
 #include "core/base/map.h"
 #include "core/catalog/catalog.h"
@@ -66,5 +65,3 @@ bool rf_lease_marks_are_saved(const struct rf_lease_marks *marks, uint64_t versi
 /* Extends the lifetime of the marks of running members, and lifts the marks that have expired.
  * Starts saving any changed marks. Call it with each published catalog. */
 void rf_lease_marks_tick(struct rf_lease_marks *marks, const struct rf_catalog *catalog);
-
-#endif

@@ -14,8 +14,7 @@
  *
  * Threads: the check thread, except for rf_probes_add.
  */
-#ifndef RF_NET_LEASE_PROBES_H
-#define RF_NET_LEASE_PROBES_H
+#pragma once
 
 #include <poll.h>
 
@@ -69,5 +68,3 @@ size_t rf_probes_run(struct rf_probes *probes, struct pollfd fds[RF_PROBES_MAX],
 
 /* Cancels all running and queued probes, and completes their writes. */
 void rf_probes_fini(struct rf_probes *probes);
-
-#endif

@@ -8,8 +8,7 @@
  * It guards the state machine, the queue of probes and the etcd backend's table. No thread holds it
  * during I/O.
  */
-#ifndef RF_NET_LEASE_SHARED_H
-#define RF_NET_LEASE_SHARED_H
+#pragma once
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -92,5 +91,3 @@ void rf_lease_report_holds(struct rf_lease_shared *shared, size_t count);
 
 /* Threads: any. */
 void rf_lease_wake(const struct rf_lease_shared *shared, enum rf_lease_thread thread);
-
-#endif

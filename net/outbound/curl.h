@@ -3,8 +3,7 @@
  * curl.h - libcurl, loaded on first use, because loading takes about 12 ms. Call curl_NAME as
  * rf_curl.NAME. A static program has libcurl linked in.
  */
-#ifndef RF_NET_OUTBOUND_CURL_H
-#define RF_NET_OUTBOUND_CURL_H
+#pragma once
 
 #include <curl/curl.h>
 #include <poll.h>
@@ -88,5 +87,3 @@ void rf_transfers_wait(CURLM *multi, struct pollfd *fds, size_t count, uint64_t 
 
 /* Advances the transfers, and sets `is_done` of those that end. Returns false if libcurl fails. */
 bool rf_transfers_run(CURLM *multi);
-
-#endif

@@ -9,8 +9,7 @@
  * rf_curl_load must have succeeded.
  * Threads: one at a time for each request. No call blocks, except rf_http_call.
  */
-#ifndef RF_NET_OUTBOUND_HTTP_H
-#define RF_NET_OUTBOUND_HTTP_H
+#pragma once
 
 #include "core/value/check_target.h"
 #include "net/outbound/curl.h"
@@ -59,5 +58,3 @@ struct rf_http_call {
  */
 RF_NODISCARD int rf_http_call(const struct rf_http_call *call, char **ret_body,
                               struct rf_error *err);
-
-#endif

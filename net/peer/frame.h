@@ -12,8 +12,7 @@
  *
  * These functions do no I/O, apart from getting random numbers.
  */
-#ifndef RF_NET_PEER_FRAME_H
-#define RF_NET_PEER_FRAME_H
+#pragma once
 
 #include "core/lease/leases.h"
 #include "gossip/envelope/crypt.h"
@@ -62,5 +61,3 @@ RF_NODISCARD int rf_peer_frame_write(struct rf_peer_framing *framing, struct rf_
 RF_NODISCARD int rf_peer_frame_read(struct rf_peer_framing *framing, struct rf_keyring *keyring,
                                     struct rf_slice input, uint8_t plain[RF_PEER_FRAME_SIZE_MAX],
                                     struct rf_slice *ret_message, struct rf_error *err);
-
-#endif

@@ -8,8 +8,7 @@
  * one waits for TCP's retransmission backoff. Both sides dial, so duplicate streams can arise. Each
  * registry process has a random id, its "run". The side with the lower run closes the duplicates.
  */
-#ifndef RF_NET_PEER_STREAMS_H
-#define RF_NET_PEER_STREAMS_H
+#pragma once
 
 #include "gossip/gossip.h"
 #include "net/lease/shared.h"
@@ -56,5 +55,3 @@ RF_NODISCARD int rf_peer_streams_start(struct rf_peer_streams *streams, struct r
 
 /* Closes all connections. The thread must not be running. Accepts NULL. */
 void rf_peer_streams_free(struct rf_peer_streams *streams);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * detect.h - detects the protocol of a connection from its first bytes.
  */
-#ifndef RF_NET_PROTOCOL_DETECT_H
-#define RF_NET_PROTOCOL_DETECT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -16,5 +15,3 @@ enum { RF_DETECT_SIZE_MAX = 8 }; /* always enough to decide: the binary preface 
 /* Returns false if more than `size` bytes are needed, which never happens from RF_DETECT_SIZE_MAX
  * on. Otherwise sets *ret_protocol, to NULL if the protocol is unknown. */
 bool rf_detect(const uint8_t *data, size_t size, const struct rf_protocol **ret_protocol);
-
-#endif

@@ -9,8 +9,7 @@
  * normally parsed in the receive buffer, and replies written directly to the send buffer. A
  * protocol that replies later keeps the request in its state, and returns a deadline.
  */
-#ifndef RF_NET_PROTOCOL_PROTOCOL_H
-#define RF_NET_PROTOCOL_PROTOCOL_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -90,5 +89,3 @@ struct rf_protocol {
     bool wants_bulk;          /* a deep pipeline is received in one round */
     bool has_no_idle_timeout; /* its clients fail a call after an unannounced close */
 };
-
-#endif

@@ -11,8 +11,7 @@
  * A "round" is one iteration of the thread's loop: it takes the events and writes, publishes the
  * result, and builds the requested rings.
  */
-#ifndef RF_NET_RECONCILE_THREAD_H
-#define RF_NET_RECONCILE_THREAD_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/base/log.h"
@@ -113,5 +112,3 @@ void rf_reconciler_thread_stop(struct rf_reconciler_thread *thread);
  * uses a catalog. Call this function only at process exit: if a large ring is still being built,
  * it only stops the thread and closes the history file. */
 void rf_reconciler_thread_free(struct rf_reconciler_thread *thread);
-
-#endif

@@ -10,8 +10,7 @@
  * Threads: the reconciler thread, unless noted otherwise. The caller does not hold the lock of
  * struct rf_lease_shared.
  */
-#ifndef RF_NET_RECONCILE_WRITES_H
-#define RF_NET_RECONCILE_WRITES_H
+#pragma once
 
 #include "core/reconcile/reconciler.h"
 #include "net/lease/shared.h"
@@ -62,5 +61,3 @@ uint64_t rf_lease_writes_review(struct rf_lease_writes *writes);
  * tokens must not be freed before this returns. It visits all leases, but holds the lock only
  * briefly at a time. Threads: any, but one at a time. */
 void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_tokens *tokens);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * access.h - authorizes HTTP and gRPC calls, by their headers.
  */
-#ifndef RF_NET_RPC_ACCESS_H
-#define RF_NET_RPC_ACCESS_H
+#pragma once
 
 #include "net/rpc/call.h"
 #include "net/service/authorize.h"
@@ -15,5 +14,3 @@ bool rf_rpc_authorize(struct rf_rpc *call, const struct rf_service_context *cont
 
 /* Call it after a reload of the tokens. Returns whether the call is suspended, and now due. */
 bool rf_rpc_reauthorize(struct rf_rpc *call, const struct rf_service_context *context);
-
-#endif

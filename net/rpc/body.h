@@ -2,8 +2,7 @@
  *
  * body.h - replies that grow with a group or with the catalog, and are shared (encoder.h).
  */
-#ifndef RF_NET_RPC_BODY_H
-#define RF_NET_RPC_BODY_H
+#pragma once
 
 #include "net/rpc/call.h"
 
@@ -35,5 +34,3 @@ const struct rf_body *rf_rpc_attach_body(struct rf_rpc *call,
 void rf_rpc_reply_body(struct rf_rpc *call, const struct rf_service_context *context,
                        const char *type, const struct rf_body_format *format,
                        const struct rf_body_view *view);
-
-#endif

@@ -11,8 +11,7 @@
  * (net/service/work.h). A connection gets a limited amount at a time, its "turn". Points in time
  * are from rf_clock_ns.
  */
-#ifndef RF_NET_RPC_CALL_H
-#define RF_NET_RPC_CALL_H
+#pragma once
 
 #include "core/security/tokens.h"
 #include "net/base/writer.h"
@@ -296,5 +295,3 @@ void rf_rpc_fail_error(struct rf_rpc *call, const struct rf_error *err);
 
 /* Fails the call as unavailable, because buffers are low. */
 void rf_rpc_fail_memory(struct rf_rpc *call);
-
-#endif

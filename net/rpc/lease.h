@@ -2,8 +2,7 @@
  *
  * lease.h - runs a lease write for a call. HTTP and gRPC differ only in how they encode it.
  */
-#ifndef RF_NET_RPC_LEASE_H
-#define RF_NET_RPC_LEASE_H
+#pragma once
 
 #include "net/rpc/call.h"
 #include "net/service/write/write.h"
@@ -15,5 +14,3 @@ typedef void rf_lease_encoder(struct rf_rpc *call, const struct rf_lease_request
 /* Executes `request`, which is copied, and takes over the call: its handler is not run again. */
 void rf_rpc_run_lease(struct rf_rpc *call, const struct rf_service_context *context,
                       const struct rf_lease_request *request, rf_lease_encoder *encode);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * Headers are read with rf_rpc_header. Lifetime: all slices are valid until the handler returns.
  */
-#ifndef RF_NET_RPC_REQUEST_H
-#define RF_NET_RPC_REQUEST_H
+#pragma once
 
 #include <jansson.h>
 
@@ -71,5 +70,3 @@ static inline struct rf_writer *rf_request_reply_json(const struct rf_request *r
 {
     return rf_rpc_reply(request->call, 200, "application/json");
 }
-
-#endif

@@ -2,8 +2,7 @@
  *
  * router.h - matches the path of a request against a table of patterns.
  */
-#ifndef RF_NET_RPC_ROUTER_H
-#define RF_NET_RPC_ROUTER_H
+#pragma once
 
 #include "net/rpc/access.h"
 #include "net/rpc/request.h"
@@ -54,5 +53,3 @@ bool rf_router_admit(const struct rf_route *route, const struct rf_request *requ
 /* Runs the route's handler, or fails the call if it is not authorized, or if its HTTP method,
  * percent-encoding or query parameters are invalid. */
 void rf_router_run(const struct rf_route *route, const struct rf_request *request);
-
-#endif

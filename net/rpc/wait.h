@@ -2,8 +2,7 @@
  *
  * wait.h - suspends calls: long polls and watch streams.
  */
-#ifndef RF_NET_RPC_WAIT_H
-#define RF_NET_RPC_WAIT_H
+#pragma once
 
 #include "net/rpc/body.h"
 #include "net/service/lookup.h"
@@ -80,5 +79,3 @@ static inline bool rf_rpc_needs_heartbeat(const struct rf_rpc *call)
 {
     return !call->reply.is_complete && !rf_rpc_awaits_body(call) && !call->is_woken;
 }
-
-#endif

@@ -8,8 +8,7 @@
  * evict each other, and a flood of new connections does not displace all anonymous readers.
  * Within a class, the prefix with the most connections loses one.
  */
-#ifndef RF_NET_SERVER_ADMISSION_H
-#define RF_NET_SERVER_ADMISSION_H
+#pragma once
 
 #include "net/server/state.h"
 
@@ -29,5 +28,3 @@ void rf_connection_classify(struct rf_worker *worker, struct rf_connection *conn
 /* Makes new connections anonymous after 1 to 2 s. Call it at rf_connections_aging_ns. */
 void rf_connections_age(struct rf_worker *worker);
 uint64_t rf_connections_aging_ns(const struct rf_worker *worker); /* UINT64_MAX: never */
-
-#endif

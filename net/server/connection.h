@@ -2,8 +2,7 @@
  *
  * connection.h - handles the engine's events and the deadlines of a worker's connections.
  */
-#ifndef RF_NET_SERVER_CONNECTION_H
-#define RF_NET_SERVER_CONNECTION_H
+#pragma once
 
 #include "net/server/state.h"
 
@@ -37,5 +36,3 @@ unsigned rf_connections_drop(struct rf_worker *worker);
 
 /* Shuts down all sockets after the engine has failed. Frees nothing. */
 void rf_connections_shutdown(struct rf_worker *worker);
-
-#endif

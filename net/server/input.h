@@ -2,8 +2,7 @@
  *
  * input.h - passes received bytes to the protocol.
  */
-#ifndef RF_NET_SERVER_INPUT_H
-#define RF_NET_SERVER_INPUT_H
+#pragma once
 
 #include "net/server/state.h"
 
@@ -19,5 +18,3 @@ void rf_connection_resume(struct rf_worker *worker, struct rf_connection *connec
 
 /* Applies new tokens to all connections. The previous ones must still exist. */
 void rf_connections_reauthorize(struct rf_worker *worker);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * lifecycle.h - opens, drains and closes a connection.
  */
-#ifndef RF_NET_SERVER_LIFECYCLE_H
-#define RF_NET_SERVER_LIFECYCLE_H
+#pragma once
 
 #include "net/server/state.h"
 
@@ -57,5 +56,3 @@ void rf_connection_start_timer(struct rf_worker *worker, struct rf_connection *c
 
 /* Asserts the invariants that hold once a round's events are handled. */
 void rf_connection_check(const struct rf_connection *connection);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * output.h - passes the protocol's output to the engine.
  */
-#ifndef RF_NET_SERVER_OUTPUT_H
-#define RF_NET_SERVER_OUTPUT_H
+#pragma once
 
 #include "net/server/state.h"
 
@@ -50,5 +49,3 @@ void rf_connection_send_more(struct rf_worker *worker, struct rf_connection *con
 
 /* Announces a close, if the protocol can and there is space. */
 void rf_connection_announce_close(struct rf_worker *worker, struct rf_connection *connection);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * One immutable, reference-counted object holds everything, and a reload replaces it.
  */
-#ifndef RF_NET_SERVER_SECURITY_H
-#define RF_NET_SERVER_SECURITY_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -56,5 +55,3 @@ void rf_security_offer(struct rf_security_slot *slot, struct rf_security *securi
 bool rf_security_adopt(struct rf_security_slot *slot, struct rf_security **ret_previous);
 
 void rf_security_slot_fini(struct rf_security_slot *slot);
-
-#endif

@@ -7,8 +7,7 @@
  * buffers. Lookups never wait for another worker. See docs/internals/server.md and
  * docs/reference/limits.md.
  */
-#ifndef RF_NET_SERVER_SERVER_H
-#define RF_NET_SERVER_SERVER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -202,5 +201,3 @@ unsigned rf_server_stop(struct rf_server *server, unsigned timeout_ms);
 
 /* Frees a server; stops it at once if it runs. NULL is allowed. */
 void rf_server_free(struct rf_server *server);
-
-#endif

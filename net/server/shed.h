@@ -5,8 +5,7 @@
  * What a client wants is known only after its request has been read. So no buffers are set aside
  * for renewals, probes and scrapes. Instead there is room for them before each event.
  */
-#ifndef RF_NET_SERVER_SHED_H
-#define RF_NET_SERVER_SHED_H
+#pragma once
 
 #include "net/server/state.h"
 
@@ -24,5 +23,3 @@ static inline void rf_worker_make_room(struct rf_worker *worker)
 
 /* Counts and logs a shortage of memory. Call it at the end of each round. */
 void rf_worker_review_memory(struct rf_worker *worker);
-
-#endif

@@ -6,8 +6,7 @@
  * adaptive mode polls only while the mean wait for a request is shorter than about two wake-ups.
  * This module does no I/O: the worker reports its waiting times.
  */
-#ifndef RF_NET_SERVER_SPIN_H
-#define RF_NET_SERVER_SPIN_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -53,5 +52,3 @@ static inline void rf_spin_pause(void)
     __asm__ volatile("isb" : : : "memory"); /* `yield` is a no-op on most cores */
 #endif
 }
-
-#endif

@@ -16,8 +16,7 @@
  *
  * Threads: the worker's own, except where a field says otherwise.
  */
-#ifndef RF_NET_SERVER_STATE_H
-#define RF_NET_SERVER_STATE_H
+#pragma once
 
 #include <pthread.h>
 #include <semaphore.h>
@@ -394,5 +393,3 @@ static inline struct rf_service_context rf_worker_enter(struct rf_worker *worker
         .drain_end_ns = worker->drain_end_ns,
     };
 }
-
-#endif

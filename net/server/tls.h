@@ -2,8 +2,7 @@
  *
  * tls.h - passes a connection's input through TLS, and runs its handshake. output.c encrypts.
  */
-#ifndef RF_NET_SERVER_TLS_H
-#define RF_NET_SERVER_TLS_H
+#pragma once
 
 #include "net/server/state.h"
 
@@ -18,5 +17,3 @@ void rf_connection_take_records(struct rf_worker *worker, struct rf_connection *
 /* Runs a few queued handshakes, and ends overdue ones. Call it once per round, before the flush.
  * `has_events`: this round had some, so more may be waiting. */
 void rf_connections_run_handshakes(struct rf_worker *worker, bool has_events);
-
-#endif

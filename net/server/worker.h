@@ -2,8 +2,7 @@
  *
  * worker.h - one thread of the server, with its listener, engine, connections and buffers.
  */
-#ifndef RF_NET_SERVER_WORKER_H
-#define RF_NET_SERVER_WORKER_H
+#pragma once
 
 #include "net/server/state.h"
 
@@ -42,5 +41,3 @@ unsigned rf_worker_join(struct rf_worker *worker);
 
 /* Frees the rest, once all workers are joined: until then, another may wake this one. */
 void rf_worker_fini(struct rf_worker *worker);
-
-#endif

@@ -2,13 +2,10 @@
  *
  * writes.h - submits a worker's writes.
  */
-#ifndef RF_NET_SERVER_WRITES_H
-#define RF_NET_SERVER_WRITES_H
+#pragma once
 
 #include "net/server/state.h"
 
 /* Submits the staged writes whose clients are still connected. Call it once per round, after the
  * protocols have run. Cost: one system call per write. */
 void rf_worker_submit_writes(struct rf_worker *worker);
-
-#endif

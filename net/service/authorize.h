@@ -9,8 +9,7 @@
  * A request's token is NULL if it has none. Lifetime: until the worker's next reload, which passes
  * each token that is in use to rf_token_after_reload.
  */
-#ifndef RF_NET_SERVICE_AUTHORIZE_H
-#define RF_NET_SERVICE_AUTHORIZE_H
+#pragma once
 
 #include "core/base/log.h"
 #include "core/security/tokens.h"
@@ -114,5 +113,3 @@ bool rf_may_operate(const struct rf_service_context *context, const struct rf_to
  * logs their client. */
 void rf_count_insecure(const struct rf_service_context *context, const struct rf_token *token,
                        enum rf_access access, size_t count);
-
-#endif

@@ -3,8 +3,7 @@
  * batch.h - looks up the keys of one request over several turns of its connection, because 1024
  * scans of a very large ring would hold up the worker's other connections.
  */
-#ifndef RF_NET_SERVICE_BATCH_H
-#define RF_NET_SERVICE_BATCH_H
+#pragma once
 
 #include "net/service/without.h"
 
@@ -27,5 +26,3 @@ struct rf_batch {
  */
 bool rf_batch_continue(struct rf_batch *batch, const struct rf_without *without,
                        const uint64_t *hashes, size_t count, size_t *work);
-
-#endif

@@ -5,8 +5,7 @@
  * The codes follow gRPC's canonical status codes. Each API maps them to its own statuses: see
  * docs/reference/http-grpc.md.
  */
-#ifndef RF_NET_SERVICE_CODE_H
-#define RF_NET_SERVICE_CODE_H
+#pragma once
 
 #include "core/metrics/counters.h"
 
@@ -91,5 +90,3 @@ static inline void rf_requests_count(struct rf_request_counters *counters, enum 
 {
     rf_counter_add(&counters->counts[via][method][code], count);
 }
-
-#endif

@@ -2,8 +2,7 @@
  *
  * context.h - everything that a worker needs to serve a request.
  */
-#ifndef RF_NET_SERVICE_CONTEXT_H
-#define RF_NET_SERVICE_CONTEXT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -72,5 +71,3 @@ struct rf_service_context {
     bool is_stopping;      /* The server is shutting down gracefully. */
     uint64_t drain_end_ns; /* while stopping: new requests are served until this time */
 };
-
-#endif

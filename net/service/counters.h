@@ -2,8 +2,7 @@
  *
  * counters.h - the server's counters. Each worker has its own struct.
  */
-#ifndef RF_NET_SERVICE_COUNTERS_H
-#define RF_NET_SERVICE_COUNTERS_H
+#pragma once
 
 #include "core/metrics/counters.h"
 #include "net/service/code.h"
@@ -59,5 +58,3 @@ struct rf_server_counters {
 enum { RF_SERVER_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_SERVER_COUNTERS) };
 
 extern const struct rf_counter_info rf_server_counters_info[RF_SERVER_COUNTERS_COUNT];
-
-#endif

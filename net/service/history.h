@@ -8,8 +8,7 @@
  * Threads: one adds changes, and any may read. The lock covers only pointers, and lookups never
  * take it.
  */
-#ifndef RF_NET_SERVICE_HISTORY_H
-#define RF_NET_SERVICE_HISTORY_H
+#pragma once
 
 #include "core/catalog/diff.h"
 
@@ -122,5 +121,3 @@ struct rf_history_span rf_history_read(struct rf_history *history,
 RF_NODISCARD bool rf_history_follow(struct rf_history *history, uint64_t *version,
                                     rf_history_visitor *visit, void *context,
                                     struct rf_history_span *ret_span);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * info.h - the registry's identity and statistics, for the INFO operation and /metrics.
  */
-#ifndef RF_NET_SERVICE_INFO_H
-#define RF_NET_SERVICE_INFO_H
+#pragma once
 
 #include <stdatomic.h>
 #include <stdint.h>
@@ -84,5 +83,3 @@ void rf_info_latency(const struct rf_info_source *source, struct rf_histogram *r
 size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
                             const struct rf_info_source *source, const struct rf_catalog *catalog,
                             uint64_t now_ns);
-
-#endif

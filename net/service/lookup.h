@@ -17,8 +17,7 @@
  * Lifetime: results are valid until the end of the epoch section. No function blocks. Only
  * rf_service_choose and rf_service_owners may allocate.
  */
-#ifndef RF_NET_SERVICE_LOOKUP_H
-#define RF_NET_SERVICE_LOOKUP_H
+#pragma once
 
 #include "core/base/slice.h"
 #include "net/service/code.h"
@@ -181,5 +180,3 @@ bool rf_service_choose(const struct rf_service_context *context, const struct rf
 size_t rf_service_owners(const struct rf_service_context *context, const struct rf_group *group,
                          uint64_t hash, size_t count, bool is_across_zones, uint16_t *ret_slots,
                          size_t *work);
-
-#endif

@@ -3,8 +3,7 @@
  * member_list.h - the members that a list of a group shows: those that match a filter, without the
  * older ones of those that departed. A watch does not use it, because a replica needs all members.
  */
-#ifndef RF_NET_SERVICE_MEMBER_LIST_H
-#define RF_NET_SERVICE_MEMBER_LIST_H
+#pragma once
 
 #include "core/catalog/catalog.h"
 #include "core/value/member_filter.h"
@@ -37,5 +36,3 @@ static inline uint64_t rf_member_list_version(const struct rf_member_list *list)
 
 /* Whether any member matches. Cost: O(members) if the filter is set. */
 bool rf_group_has_match(const struct rf_group *group, const struct rf_member_filter *filter);
-
-#endif

@@ -6,8 +6,7 @@
  * of the table, and the owner. Taking each step for many lookups at once overlaps their cache
  * misses.
  */
-#ifndef RF_NET_SERVICE_PIPELINE_H
-#define RF_NET_SERVICE_PIPELINE_H
+#pragma once
 
 #include "net/service/reply_mark.h"
 #include "net/service/work.h"
@@ -46,5 +45,3 @@ struct rf_pipeline {
  */
 void rf_pipeline_run(struct rf_pipeline *pipeline, const struct rf_service_context *context,
                      size_t work_max);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * reply_mark.h - how a reply is marked in each cluster state. An API only encodes the mark.
  */
-#ifndef RF_NET_SERVICE_REPLY_MARK_H
-#define RF_NET_SERVICE_REPLY_MARK_H
+#pragma once
 
 #include "core/catalog/freshness.h"
 
@@ -26,5 +25,3 @@ static inline enum rf_reply_mark rf_reply_mark_of_lookup(enum rf_cluster_state s
 {
     return state == RF_CLUSTER_UNAVAILABLE ? RF_REPLY_MARK_NONE : rf_reply_mark_of(state);
 }
-
-#endif

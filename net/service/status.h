@@ -5,8 +5,7 @@
  *
  * They have locks, which are held for microseconds.
  */
-#ifndef RF_NET_SERVICE_STATUS_H
-#define RF_NET_SERVICE_STATUS_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/value/hosts.h"
@@ -73,5 +72,3 @@ void rf_status_snapshot_read_hosts(struct rf_status_snapshot *status,
                                    struct rf_hosts_status *ret_hosts);
 void rf_status_snapshot_read_refusal(struct rf_status_snapshot *status,
                                      struct rf_quota_refusal *ret_refusal);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * Each start of a registry counts from 1 again, so a number means nothing without its instance.
  */
-#ifndef RF_NET_SERVICE_VERSION_H
-#define RF_NET_SERVICE_VERSION_H
+#pragma once
 
 #include "net/base/writer.h"
 
@@ -27,5 +26,3 @@ const char *rf_version_format(struct rf_version version, char text[RF_VERSION_TE
 /* Also accepts a strong or weak ETag, and the suffix of a compressing proxy, such as "-gzip".
  * False: `text` is not a version. */
 bool rf_version_parse(struct rf_slice text, struct rf_version *ret_version);
-
-#endif

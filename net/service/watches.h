@@ -15,8 +15,7 @@
  *
  * Threads: one, except for rf_watches_are_active.
  */
-#ifndef RF_NET_SERVICE_WATCHES_H
-#define RF_NET_SERVICE_WATCHES_H
+#pragma once
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -223,5 +222,3 @@ enum rf_cluster_state rf_watched_state(const struct rf_watched *watched,
  * one has been sent. */
 void rf_watch_notified(struct rf_watches *watches, struct rf_watch *watch,
                        const struct rf_group *group, bool is_more);
-
-#endif

@@ -7,8 +7,7 @@
  * departure can change the placement, start panic mode, or make room for a member that was left
  * out. For those cases the catalog builds the group without the member: see rf_group_without.
  */
-#ifndef RF_NET_SERVICE_WITHOUT_H
-#define RF_NET_SERVICE_WITHOUT_H
+#pragma once
 
 #include "net/service/lookup.h"
 
@@ -49,5 +48,3 @@ static inline const struct rf_member *rf_service_next_owner(const struct rf_grou
 
 /* The owner's slot, for a hash in the placement of `without->group`. Adds its cost to *work. */
 uint16_t rf_without_slot(const struct rf_without *without, uint64_t hash, size_t *work);
-
-#endif

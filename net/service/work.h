@@ -5,8 +5,7 @@
  * Protocols report their work, so that the worker can end a connection's turn and its own round.
  * Counting keeps that independent of the clock.
  */
-#ifndef RF_NET_SERVICE_WORK_H
-#define RF_NET_SERVICE_WORK_H
+#pragma once
 
 #include "core/ring/inline.h"
 #include "net/service/context.h"
@@ -37,5 +36,3 @@ static inline size_t rf_work_of_statistics(const struct rf_service_context *cont
 {
     return (size_t)4096 * (context->info->workers_count + 1);
 }
-
-#endif

@@ -5,8 +5,7 @@
  * Each row of RF_EXTERNAL_SOURCES (core/value/source.h) has a driver, which its directory defines.
  * Threads: the registry's main thread calls all functions.
  */
-#ifndef RF_NET_SOURCE_DRIVER_H
-#define RF_NET_SOURCE_DRIVER_H
+#pragma once
 
 #include "core/base/log.h"
 #include "core/reconcile/source.h"
@@ -52,5 +51,3 @@ struct rf_driver {
 
 #define RF_DECLARE_DRIVER(value, name, ...) extern const struct rf_driver rf_##name##_driver;
 RF_EXTERNAL_SOURCES(RF_DECLARE_DRIVER)
-
-#endif

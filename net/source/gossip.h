@@ -2,8 +2,7 @@
  *
  * gossip.h - the source of the members of the Serf cluster.
  */
-#ifndef RF_NET_SOURCE_GOSSIP_H
-#define RF_NET_SOURCE_GOSSIP_H
+#pragma once
 
 #include <signal.h>
 
@@ -80,5 +79,3 @@ struct rf_member rf_gossip_source_member(const struct rf_gossip_member *node,
 /* Returns the node's unreserved tags as metadata in `buffer`, or NULL. Skips invalid pairs. */
 const char *rf_gossip_source_meta(const struct rf_gossip_member *node,
                                   char buffer[RF_META_TEXT_SIZE]);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * Names carry the prefix of their table: gossip_, swim_ or serf_.
  */
-#ifndef RF_NET_SOURCE_GOSSIP_METRICS_H
-#define RF_NET_SOURCE_GOSSIP_METRICS_H
+#pragma once
 
 #include "core/metrics/counters.h"
 #include "gossip/gossip.h"
@@ -34,5 +33,3 @@ void rf_gossip_metrics_copy(struct rf_gossip_metrics *metrics, struct rf_gossip 
 
 /* Borrowed. Threads: any may read. */
 struct rf_counters_view rf_gossip_metrics_view(const struct rf_gossip_metrics *metrics);
-
-#endif

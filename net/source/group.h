@@ -3,8 +3,7 @@
  * group.h - what an external source reports about a group, and the state that its reports add up
  * to.
  */
-#ifndef RF_NET_SOURCE_GROUP_H
-#define RF_NET_SOURCE_GROUP_H
+#pragma once
 
 #include "core/catalog/catalog.h"
 #include "core/catalog/marks.h"
@@ -70,5 +69,3 @@ static inline bool rf_group_state_is_empty(const struct rf_group_state *state)
 {
     return !state->is_claimed && rf_tree_count(state->marks) == 0;
 }
-
-#endif

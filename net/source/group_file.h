@@ -2,8 +2,7 @@
  *
  * group_file.h - the groups of an external source as entries of its file (groups.proto).
  */
-#ifndef RF_NET_SOURCE_GROUP_FILE_H
-#define RF_NET_SOURCE_GROUP_FILE_H
+#pragma once
 
 #include <groups.pb-c.h>
 
@@ -37,5 +36,3 @@ RfPeer__Record rf_group_convert_member(const RfGroups__FirstMember *saved);
 
 /* Frees the decoder's memory. */
 void rf_group_decoder_fini(struct rf_group_decoder *decoder);
-
-#endif

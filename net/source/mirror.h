@@ -12,8 +12,7 @@
  * together, in one catalog. If a group is put several times between two catalogs, only the newest
  * value is published.
  */
-#ifndef RF_NET_SOURCE_MIRROR_H
-#define RF_NET_SOURCE_MIRROR_H
+#pragma once
 
 #include "core/base/log.h"
 #include "core/reconcile/source.h"
@@ -135,5 +134,3 @@ bool rf_mirror_shows(struct rf_mirror *mirror, const char *group, uint64_t seque
 /* Returns a non-blocking eventfd that is signalled when a put has become visible. The caller must
  * read the eventfd to reset it. */
 int rf_mirror_published_fd(const struct rf_mirror *mirror);
-
-#endif

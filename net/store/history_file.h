@@ -2,8 +2,7 @@
  *
  * history_file.h - keeps the history of changes in "history.log" in the data directory.
  */
-#ifndef RF_NET_STORE_HISTORY_FILE_H
-#define RF_NET_STORE_HISTORY_FILE_H
+#pragma once
 
 #include "net/service/history.h"
 #include "net/store/log_file.h"
@@ -12,5 +11,3 @@
 RF_NODISCARD int rf_history_file_open(int dir_fd, struct rf_history *history,
                                       const struct rf_log *log, struct rf_counter *failing,
                                       struct rf_log_file **ret_file, struct rf_error *err);
-
-#endif

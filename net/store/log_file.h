@@ -12,8 +12,7 @@
  *
  *     "RFSN" | version u8 | CRC-32 of the message u32 | message
  */
-#ifndef RF_NET_STORE_LOG_FILE_H
-#define RF_NET_STORE_LOG_FILE_H
+#pragma once
 
 #include <protobuf-c/protobuf-c.h>
 
@@ -100,5 +99,3 @@ void rf_log_file_check(struct rf_log_file *file);
 /* Writes the last changes. Waits for the disk for a second at most for each write, of which there
  * are two if one is in progress. Accepts NULL. */
 void rf_log_file_close(struct rf_log_file *file);
-
-#endif

@@ -8,8 +8,7 @@
  *
  * Threads: one.
  */
-#ifndef RF_NET_TRANSPORT_HANDSHAKES_H
-#define RF_NET_TRANSPORT_HANDSHAKES_H
+#pragma once
 
 #include "net/transport/prefixes.h"
 
@@ -65,5 +64,3 @@ struct rf_handshake *rf_handshakes_expired(const struct rf_handshakes *handshake
 
 /* When one of the two functions above has something to return. UINT64_MAX: never. */
 uint64_t rf_handshakes_deadline_ns(const struct rf_handshakes *handshakes);
-
-#endif

@@ -6,8 +6,7 @@
  *
  * Threads: one, except where a function says otherwise.
  */
-#ifndef RF_NET_TRANSPORT_PREFIXES_H
-#define RF_NET_TRANSPORT_PREFIXES_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -94,5 +93,3 @@ struct rf_prefix_load rf_prefixes_load(const struct rf_prefixes *prefixes,
 struct rf_prefix_load rf_prefixes_largest_load(const struct rf_prefixes *prefixes,
                                                enum rf_client_class client_class);
 uint32_t rf_prefixes_count(const struct rf_prefixes *prefixes, enum rf_client_class client_class);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * tcp.h - the TCP listeners of the client port, one per worker, and TCP-level socket operations.
  */
-#ifndef RF_NET_TRANSPORT_TCP_H
-#define RF_NET_TRANSPORT_TCP_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -78,5 +77,3 @@ bool rf_tcp_bytes(int fd, struct rf_tcp_bytes *ret_bytes);
 
 /* Acknowledges the received data now. With nothing to send, the kernel would wait 40 ms. */
 void rf_tcp_ack_now(int fd);
-
-#endif

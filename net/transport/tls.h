@@ -5,8 +5,7 @@
  * A session is given complete records only, and appends its own to a buffer of the pool. So between
  * calls OpenSSL holds no buffer, and the pool accounts for everything that waits for a peer.
  */
-#ifndef RF_NET_TRANSPORT_TLS_H
-#define RF_NET_TRANSPORT_TLS_H
+#pragma once
 
 #include <openssl/types.h>
 
@@ -96,5 +95,3 @@ RF_NODISCARD int rf_tls_read(struct rf_tls_session *session, uint8_t *out, size_
 /* Appends `data`, which may be empty, to `output`; and close_notify if `is_last`. False: out of
  * memory, and the session has failed. */
 RF_NODISCARD bool rf_tls_write(struct rf_tls_session *session, struct rf_slice data, bool is_last);
-
-#endif

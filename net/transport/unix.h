@@ -6,8 +6,7 @@
  * the same time and both found a stale socket, one could remove the other's. The kernel releases
  * the lock when the process ends, however it ends.
  */
-#ifndef RF_NET_TRANSPORT_UNIX_H
-#define RF_NET_TRANSPORT_UNIX_H
+#pragma once
 
 #include <stdint.h>
 #include <sys/socket.h>
@@ -42,5 +41,3 @@ void rf_unix_listener_close(struct rf_unix_listener *listener);
 
 /* The credentials of the process that opened a connection. All are -1 if they are unknown. */
 struct ucred rf_unix_peer(int fd);
-
-#endif

@@ -6,8 +6,7 @@
  * events, of which one follows each piece in turn. The rest is what the client sends. After it the
  * client stays silent, and the server stops. The protocol must then close by itself.
  */
-#ifndef RF_TESTS_FUZZ_DIALOGUE_H
-#define RF_TESTS_FUZZ_DIALOGUE_H
+#pragma once
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -276,5 +275,3 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
     rf_watches_fini(&watches);
     return d;
 }
-
-#endif

@@ -7,8 +7,7 @@
  * side by side. Whatever is still there at the end is killed by its process id, also if the test
  * itself dies.
  */
-#ifndef RF_TESTS_INTEROP_FIXTURE_H
-#define RF_TESTS_INTEROP_FIXTURE_H
+#pragma once
 
 #include <jansson.h>
 #include <stdarg.h>
@@ -169,5 +168,3 @@ void assert_contains(const char *output, const char *text);
 /* For what may take a push/pull, half a minute apart: gossip, sent a few times to nodes chosen at
  * random, misses one of five or more now and then. */
 #define assert_eventually(condition) assert_within_ms(FIXTURE_EVENTUALLY_MS, condition)
-
-#endif

@@ -2,8 +2,7 @@
  *
  * nodes.h - our own gossip nodes in the test's process, for scenarios that read as prose.
  */
-#ifndef RF_TESTS_INTEROP_NODES_H
-#define RF_TESTS_INTEROP_NODES_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -39,5 +38,3 @@ size_t node_members_count(const struct node *node);
 struct rf_gossip_status node_status(const struct node *node);
 
 #define COUNTER(node, counter) rf_counter_get(&rf_gossip_counters((node)->gossip)->counter)
-
-#endif

@@ -2,8 +2,7 @@
  *
  * report.h - a scenario's results: rows of figures with optional targets, and curves for a plot.
  */
-#ifndef RF_TESTS_SIM_REPORT_H
-#define RF_TESTS_SIM_REPORT_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -123,5 +122,3 @@ RF_NODISCARD int rf_report_json(const struct rf_report *report, const struct rf_
  * reason was printed. */
 RF_NODISCARD int rf_report_plot(const struct rf_report *report, const struct rf_report_head *head,
                                 const char *path, struct rf_error *err);
-
-#endif

@@ -3,8 +3,7 @@
  * watch.h - helpers for fault scenarios: marks members as bad, counts false failures, and retries
  * joins.
  */
-#ifndef RF_TESTS_SIM_WATCH_H
-#define RF_TESTS_SIM_WATCH_H
+#pragma once
 
 #include "tests/sim/cluster/cluster.h"
 
@@ -38,5 +37,3 @@ struct rf_joining {
 };
 
 void rf_joining_step(struct rf_sim *sim, void *joining);
-
-#endif

@@ -3,8 +3,7 @@
  * lookups_cluster.h - the cluster of the soak of lookups: three registries that are restarted and
  * killed, and 50 members of one group in this process, which come, go, and change their weight.
  */
-#ifndef RF_TESTS_SOAK_LOOKUPS_CLUSTER_H
-#define RF_TESTS_SOAK_LOOKUPS_CLUSTER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -51,5 +50,3 @@ uint64_t churn_count(void);
 
 /* Ends the members. The registries are the fixture's. */
 void cluster_end(void);
-
-#endif

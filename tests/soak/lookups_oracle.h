@@ -7,8 +7,7 @@
  * to be checked are kept for a while before that, since they may be there first. A registry counts
  * versions anew each time it is begun, so the run counts too.
  */
-#ifndef RF_TESTS_SOAK_LOOKUPS_ORACLE_H
-#define RF_TESTS_SOAK_LOOKUPS_ORACLE_H
+#pragma once
 
 #include <stdint.h>
 
@@ -36,5 +35,3 @@ void oracle_begin(void);
 void oracle_check(const struct answers *answers);
 /* Checks what is left. */
 struct oracle_counts oracle_end(void);
-
-#endif

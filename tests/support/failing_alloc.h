@@ -4,8 +4,7 @@
  * linked with --wrap for the allocators below; included once, by the test itself. Only calls from
  * our own libraries are counted, not those from inside shared ones.
  */
-#ifndef RF_TESTS_SUPPORT_FAILING_ALLOC_H
-#define RF_TESTS_SUPPORT_FAILING_ALLOC_H
+#pragma once
 
 #include <errno.h>
 #include <stdbool.h>
@@ -55,5 +54,3 @@ int __wrap_posix_memalign(void **ret, size_t alignment, size_t size)
 {
     return failing_alloc_is_now() ? ENOMEM : __real_posix_memalign(ret, alignment, size);
 }
-
-#endif

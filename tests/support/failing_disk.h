@@ -3,8 +3,7 @@
  * failing_disk.h - replaces write() for regular files. Link the test with --wrap=write, and include
  * this file once, after cmocka.h.
  */
-#ifndef RF_TESTS_SUPPORT_FAILING_DISK_H
-#define RF_TESTS_SUPPORT_FAILING_DISK_H
+#pragma once
 
 #include <errno.h>
 #include <stdatomic.h>
@@ -56,5 +55,3 @@ ssize_t __wrap_write(int fd, const void *bytes, size_t size)
         assert_true(rf_clock_ns() < end_ns);                                 \
         rf_clock_sleep(RF_MS);                                               \
     }
-
-#endif

@@ -2,8 +2,7 @@
  *
  * gossip_check.h - asserts the invariants of the gossip state machines and their tables.
  */
-#ifndef RF_TESTS_SUPPORT_GOSSIP_CHECK_H
-#define RF_TESTS_SUPPORT_GOSSIP_CHECK_H
+#pragma once
 
 #include <string.h>
 
@@ -155,5 +154,3 @@ static inline void rf_serf_check(const struct rf_serf *serf)
     RF_ASSERT((rf_swim_self(serf->swim)->state == RF_NODE_LEFT) ==
               (serf->leave_step >= RF_LEAVE_SWIM));
 }
-
-#endif

@@ -2,8 +2,7 @@
  *
  * gossip_codec.h - names of gossip message types for traces, and an encoder of compound messages.
  */
-#ifndef RF_TESTS_SUPPORT_GOSSIP_CODEC_H
-#define RF_TESTS_SUPPORT_GOSSIP_CODEC_H
+#pragma once
 
 #include "core/base/assert.h"
 #include "gossip/codec/serf_message.h"
@@ -77,5 +76,3 @@ static inline int rf_compound_encode(const struct rf_slice *parts, size_t count,
     }
     return rf_packer_end(packer, start);
 }
-
-#endif

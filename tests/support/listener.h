@@ -2,8 +2,7 @@
  *
  * listener.h - a TCP listener for tests that act as the server. Include it after cmocka.h.
  */
-#ifndef RF_TESTS_SUPPORT_LISTENER_H
-#define RF_TESTS_SUPPORT_LISTENER_H
+#pragma once
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -23,5 +22,3 @@ static inline int listen_on_loopback(uint16_t *ret_port)
     *ret_port = ntohs(address.sin_port);
     return listener;
 }
-
-#endif

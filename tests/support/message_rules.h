@@ -3,8 +3,7 @@
  * message_rules.h - the rules that every gossip message we send must meet, for simulations and
  * fuzzers. The check parses the bytes again, independently of the code that wrote them.
  */
-#ifndef RF_TESTS_SUPPORT_MESSAGE_RULES_H
-#define RF_TESTS_SUPPORT_MESSAGE_RULES_H
+#pragma once
 
 #include <stdint.h>
 
@@ -30,5 +29,3 @@ void message_rules_assert_packet(struct message_rules_view *view, const uint8_t 
                                  size_t size);
 void message_rules_assert_stream(struct message_rules_view *view, const uint8_t *bytes,
                                  size_t size);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * one_member_table.h - a member table for each test of a program, included after cmocka.h.
  */
-#ifndef RF_TESTS_SUPPORT_ONE_MEMBER_TABLE_H
-#define RF_TESTS_SUPPORT_ONE_MEMBER_TABLE_H
+#pragma once
 
 #include "core/catalog/member_table.h"
 
@@ -38,5 +37,3 @@ static inline struct rf_catalog *commit(void)
     rf_catalog_check(catalog);
     return catalog;
 }
-
-#endif

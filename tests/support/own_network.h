@@ -2,8 +2,7 @@
  *
  * own_network.h - runs a test program in a private network namespace.
  */
-#ifndef RF_TESTS_SUPPORT_OWN_NETWORK_H
-#define RF_TESTS_SUPPORT_OWN_NETWORK_H
+#pragma once
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -48,5 +47,3 @@ static inline int own_network_clear(void **state)
                                         : system("for d in docker0 eth0; do ip link del $d "
                                                  "2>/dev/null; done; ip link set lo up");
 }
-
-#endif

@@ -2,8 +2,7 @@
  *
  * requests.h - sums of the request counters.
  */
-#ifndef RF_TESTS_SUPPORT_REQUESTS_H
-#define RF_TESTS_SUPPORT_REQUESTS_H
+#pragma once
 
 #include "net/service/code.h"
 
@@ -32,5 +31,3 @@ static inline uint64_t requests_with_code(const struct rf_request_counters *requ
     }
     return sum;
 }
-
-#endif

@@ -2,8 +2,7 @@
  *
  * ring_change.h - changes a ring as the catalog does. Included after cmocka.h.
  */
-#ifndef RF_TESTS_SUPPORT_RING_CHANGE_H
-#define RF_TESTS_SUPPORT_RING_CHANGE_H
+#pragma once
 
 #include <errno.h>
 #include <stdlib.h>
@@ -60,5 +59,3 @@ static inline void ring_change(struct rf_ring **ring, const uint16_t *removed, s
     rf_ring_free(*ring);
     *ring = next;
 }
-
-#endif

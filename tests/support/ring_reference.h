@@ -7,8 +7,7 @@
  * no code with core/ring: the CRC is computed bit by bit, and its rule is the greatest point not
  * above the hash, without complements.
  */
-#ifndef RF_TESTS_SUPPORT_RING_REFERENCE_H
-#define RF_TESTS_SUPPORT_RING_REFERENCE_H
+#pragma once
 
 #include <assert.h>
 #include <stdbool.h>
@@ -198,5 +197,3 @@ static inline size_t reference_owners(const struct reference *reference, uint64_
     }
     return found;
 }
-
-#endif

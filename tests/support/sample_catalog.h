@@ -3,8 +3,7 @@
  * sample_catalog.h - a sample catalog: a group of three, one whose list needs several pages, and
  * one with no member in the ring.
  */
-#ifndef RF_TESTS_SUPPORT_SAMPLE_CATALOG_H
-#define RF_TESTS_SUPPORT_SAMPLE_CATALOG_H
+#pragma once
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -88,5 +87,3 @@ static inline void sample_catalog_free(struct rf_catalog *catalog)
 {
     catalog->published.free(&catalog->published);
 }
-
-#endif

@@ -2,8 +2,7 @@
  *
  * sample_writes.h - stands in for the worker and the consumer of lease writes.
  */
-#ifndef RF_TESTS_SUPPORT_SAMPLE_WRITES_H
-#define RF_TESTS_SUPPORT_SAMPLE_WRITES_H
+#pragma once
 
 #include <errno.h>
 
@@ -52,5 +51,3 @@ static inline void sample_run_writes(const struct rf_service_context *context,
         rf_writes_collect(writes, wake, wake_context);
     }
 }
-
-#endif

@@ -4,8 +4,7 @@
  * the recorded messages (tests/vectors/serf/README.md). Made from the codec's structs and cursors,
  * so that equal text means that nothing was lost in decoding.
  */
-#ifndef RF_TESTS_SUPPORT_SERF_DUMP_H
-#define RF_TESTS_SUPPORT_SERF_DUMP_H
+#pragma once
 
 #include <stdio.h>
 
@@ -22,5 +21,3 @@ int serf_dump_packet(FILE *out, const struct rf_envelope *envelope, struct rf_pa
                      struct rf_slice bytes);
 /* Call after the parser has completed the message. */
 int serf_dump_stream(FILE *out, const struct rf_stream_parser *parser);
-
-#endif

@@ -3,8 +3,7 @@
  * served.h - a real server (net/server/server.h) on a free loopback port, over a catalog that the
  * test makes: for tests of clients.
  */
-#ifndef RF_TESTS_SUPPORT_SERVED_H
-#define RF_TESTS_SUPPORT_SERVED_H
+#pragma once
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -120,5 +119,3 @@ static inline bool served_parse_io(const char *name, enum rf_io *ret_io)
                                            : RF_IO_AUTO;
     return *ret_io != RF_IO_AUTO || strcmp(name, "auto") == 0;
 }
-
-#endif

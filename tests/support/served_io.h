@@ -2,8 +2,7 @@
  *
  * served_io.h - for tests of clients whose argument, "uring" or "epoll", is the servers' engine.
  */
-#ifndef RF_TESTS_SUPPORT_SERVED_IO_H
-#define RF_TESTS_SUPPORT_SERVED_IO_H
+#pragma once
 
 #include <time.h>
 
@@ -65,5 +64,3 @@ static inline const char *served_owner(struct served *served, const char *group,
             : rf_group_owner(found, rf_placement_spec_hash(catalog->default_spec, key, key_size));
     return owner != NULL ? owner->id : "nobody";
 }
-
-#endif

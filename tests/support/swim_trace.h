@@ -3,8 +3,7 @@
  * swim_trace.h - a SWIM state machine named "me", with its outputs and events rendered as text.
  * Each SWIM unit test includes it once.
  */
-#ifndef RF_TESTS_SUPPORT_SWIM_TRACE_H
-#define RF_TESTS_SUPPORT_SWIM_TRACE_H
+#pragma once
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -230,5 +229,3 @@ static inline void start_probe(const char *helper)
 }
 
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-#endif

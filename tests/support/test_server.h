@@ -4,8 +4,7 @@
  * client for it. The engine is the program's argument: "epoll", "uring", "uring-poll" (as on
  * Linux 6.1 to 6.14), or "uring-plain" (without any optional feature).
  */
-#ifndef RF_TESTS_SUPPORT_TEST_SERVER_H
-#define RF_TESTS_SUPPORT_TEST_SERVER_H
+#pragma once
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -311,5 +310,3 @@ static inline int test_server_tear_down(void **state)
     cmocka_unit_test_setup_teardown(test, test_server_set_up, test_server_tear_down)
 #define STARTS_SERVER(test) \
     cmocka_unit_test_setup_teardown(test, test_server_prepare, test_server_tear_down)
-
-#endif

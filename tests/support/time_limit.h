@@ -3,8 +3,7 @@
  * time_limit.h - marks a failure of a cmocka test as a missed time limit. tools/test repeats a
  * program with the label `realtime` if it has no other failure.
  */
-#ifndef RF_TESTS_SUPPORT_TIME_LIMIT_H
-#define RF_TESTS_SUPPORT_TIME_LIMIT_H
+#pragma once
 
 #define fail_late(format, ...) fail_msg("missed time limit: " format, __VA_ARGS__)
 
@@ -15,5 +14,3 @@
             fail_late("%s", #condition); \
         }                                \
     } while (0)
-
-#endif

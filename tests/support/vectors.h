@@ -2,8 +2,7 @@
  *
  * vectors.h - the recorded messages of tests/vectors/serf, and the keys and labels they need.
  */
-#ifndef RF_TESTS_SUPPORT_VECTORS_H
-#define RF_TESTS_SUPPORT_VECTORS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -52,5 +51,3 @@ struct cluster *clusters_all(void);
 
 /* As what a stream is to be read. */
 enum rf_stream_role vector_role(const struct vector *vector);
-
-#endif

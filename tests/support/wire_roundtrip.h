@@ -7,8 +7,7 @@
  * fuzzers thus need no second implementation. The exception is a frame with additions of a later
  * release, which a decoder skips: its result is RF_EUNSUPPORTED.
  */
-#ifndef RF_TESTS_SUPPORT_WIRE_ROUNDTRIP_H
-#define RF_TESTS_SUPPORT_WIRE_ROUNDTRIP_H
+#pragma once
 
 #include <stdlib.h>
 
@@ -412,5 +411,3 @@ static inline int wire_roundtrip(const uint8_t *frame, size_t size, bool is_repl
     free(out);
     return code;
 }
-
-#endif

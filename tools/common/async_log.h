@@ -6,8 +6,7 @@
  * Up to 256 KiB are buffered, in order. Further lines are dropped, and a warning reports their
  * number when the reader resumes.
  */
-#ifndef RF_TOOLS_COMMON_ASYNC_LOG_H
-#define RF_TOOLS_COMMON_ASYNC_LOG_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -43,5 +42,3 @@ bool rf_async_log_flush(struct rf_async_log *log, uint32_t timeout_ms);
 
 /* Installs handlers that briefly flush the log when any thread crashes. One log per process. */
 void rf_async_log_flush_at_crash(struct rf_async_log *log);
-
-#endif

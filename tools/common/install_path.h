@@ -3,8 +3,7 @@
  * install_path.h - locates files relative to the running program, so that an installation can be
  * moved.
  */
-#ifndef RF_TOOLS_COMMON_INSTALL_PATH_H
-#define RF_TOOLS_COMMON_INSTALL_PATH_H
+#pragma once
 
 #include <stddef.h>
 
@@ -14,5 +13,3 @@
  * exists. The result is truncated to `size`. Without /proc, it is `relative` itself.
  */
 void rf_install_path(const char *relative, char *ret_path, size_t size);
-
-#endif

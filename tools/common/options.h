@@ -6,8 +6,7 @@
  * positional arguments may be mixed; "--" ends the options, and "-" is positional. A flag accepts
  * =true and =false. Repeating an option is an error, unless it is a list.
  */
-#ifndef RF_TOOLS_COMMON_OPTIONS_H
-#define RF_TOOLS_COMMON_OPTIONS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -147,5 +146,3 @@ RF_NODISCARD int rf_options_refuse_key(const char *source, struct rf_error *err)
 
 /* Whether the option takes its `implied_value` rather than the next argument, which may be "". */
 bool rf_option_is_implied(const struct rf_option *option, const char *next_argument);
-
-#endif

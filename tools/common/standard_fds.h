@@ -2,8 +2,7 @@
  *
  * standard_fds.h - reserves descriptors 0, 1 and 2 if the program was started with them closed.
  */
-#ifndef RF_TOOLS_COMMON_STANDARD_FDS_H
-#define RF_TOOLS_COMMON_STANDARD_FDS_H
+#pragma once
 
 /*
  * Opens any of the three that are closed, so that no file or socket gets such a number and receives
@@ -11,5 +10,3 @@
  * Threads: call before starting any thread or opening anything.
  */
 void rf_standard_fds_hold(void);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * suggest.h - "did you mean" suggestions for mistyped names.
  */
-#ifndef RF_TOOLS_COMMON_SUGGEST_H
-#define RF_TOOLS_COMMON_SUGGEST_H
+#pragma once
 
 #include <stddef.h>
 
@@ -12,5 +11,3 @@
  * char *. Returns the name with the smallest edit distance to `wanted`, or NULL if none is close.
  */
 const char *rf_suggest(const char *wanted, const void *items, size_t count, size_t size);
-
-#endif

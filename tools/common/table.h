@@ -6,8 +6,7 @@
  * in the middle, and if that is not enough, the last columns move to a second block. Elsewhere the
  * width is unlimited, and a list is tab-separated without a header.
  */
-#ifndef RF_TOOLS_COMMON_TABLE_H
-#define RF_TOOLS_COMMON_TABLE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -59,5 +58,3 @@ void rf_table_print(struct rf_table *table, FILE *stream);
 
 /* Prints text wrapped at `width`. Continuation lines are indented by `indent`. No final newline. */
 void rf_table_print_prose(const char *text, size_t width, size_t indent, FILE *stream);
-
-#endif

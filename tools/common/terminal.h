@@ -2,8 +2,7 @@
  *
  * terminal.h - detects whether a stream is a terminal, and its width and colour support.
  */
-#ifndef RF_TOOLS_COMMON_TERMINAL_H
-#define RF_TOOLS_COMMON_TERMINAL_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -19,5 +18,3 @@ struct rf_terminal rf_terminal(FILE *stream);
 
 /* The size in bytes of the first `characters` characters of UTF-8 text. */
 size_t rf_terminal_bytes(const char *text, size_t characters);
-
-#endif

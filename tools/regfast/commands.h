@@ -2,8 +2,7 @@
  *
  * commands.h - the commands of regfast.
  */
-#ifndef RF_TOOLS_REGFAST_COMMANDS_H
-#define RF_TOOLS_REGFAST_COMMANDS_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -58,5 +57,3 @@ int rf_cli_fail_command(const struct cli_program *program, const char *name);
 
 /* Prints the help of `command`, or the list of commands if it is NULL. */
 void rf_cli_print_help(const struct cli_program *program, const struct cli_command *command);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * options.h - the options of regfast.
  */
-#ifndef RF_TOOLS_REGFAST_OPTIONS_H
-#define RF_TOOLS_REGFAST_OPTIONS_H
+#pragma once
 
 #include "tools/common/options.h"
 #include "tools/regfast/program.h"
@@ -33,5 +32,3 @@ enum {
 
 extern const struct rf_options rf_cli_options;
 extern struct cli_options rf_cli_values;
-
-#endif

@@ -6,8 +6,7 @@
  * health checks, and the clock that is wrong may be ours. rf_service_unready_reason decides whether
  * the registry is ready.
  */
-#ifndef RF_TOOLS_REGISTRY_CERTIFICATE_H
-#define RF_TOOLS_REGISTRY_CERTIFICATE_H
+#pragma once
 
 #include "core/base/log.h"
 #include "net/transport/tls.h"
@@ -21,5 +20,3 @@ struct rf_certificate_warnings {
  * Call it about every second with the Unix time. */
 void rf_certificate_warn(struct rf_certificate_warnings *warnings, struct rf_tls_validity validity,
                          int64_t now_s, const struct rf_log *log);
-
-#endif

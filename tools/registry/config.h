@@ -2,8 +2,7 @@
  *
  * config.h - reads, validates and prints the configuration of registry.
  */
-#ifndef RF_TOOLS_REGISTRY_CONFIG_H
-#define RF_TOOLS_REGISTRY_CONFIG_H
+#pragma once
 
 #include "tools/registry/config_options.h"
 
@@ -42,5 +41,3 @@ RF_NODISCARD int rf_registry_config_advertised(const struct rf_registry_config *
                                                uint16_t port,
                                                char ret_text[RF_REGISTRY_ADDRESS_SIZE],
                                                struct rf_error *err);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * config_options.h - the options of registry, a superset of the Go registry's, and their help.
  */
-#ifndef RF_TOOLS_REGISTRY_CONFIG_OPTIONS_H
-#define RF_TOOLS_REGISTRY_CONFIG_OPTIONS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -84,5 +83,3 @@ extern struct rf_registry_config *const rf_registry_values;
 /* The output of -help and -help-all. */
 void rf_registry_config_print_help(FILE *stream);
 void rf_registry_config_print_help_all(FILE *stream);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * config_security.h - how the options for TLS, tokens and gossip keys combine.
  */
-#ifndef RF_TOOLS_REGISTRY_CONFIG_SECURITY_H
-#define RF_TOOLS_REGISTRY_CONFIG_SECURITY_H
+#pragma once
 
 #include "gossip/gossip.h"
 #include "net/server/security.h"
@@ -35,5 +34,3 @@ RF_NODISCARD int rf_security_options_load(const struct rf_security_options *opti
                                           struct rf_security **ret_security, struct rf_error *err);
 
 void rf_security_options_fini(struct rf_security_options *options);
-
-#endif

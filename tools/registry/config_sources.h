@@ -6,8 +6,7 @@
  * Each source overrides the one before it, option by option. All use the same table: -log-level is
  * "log-level = ..." in the file and REGFAST_LOG_LEVEL in the environment.
  */
-#ifndef RF_TOOLS_REGISTRY_CONFIG_SOURCES_H
-#define RF_TOOLS_REGISTRY_CONFIG_SOURCES_H
+#pragma once
 
 #include "core/base/log.h"
 #include "tools/common/options.h"
@@ -63,5 +62,3 @@ bool rf_config_sources_find_typo(const struct rf_config_sources *sources, struct
  */
 void rf_config_sources_log_variables(const struct rf_config_sources *sources,
                                      const struct rf_log *log);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * exposure.h - warns about ports that other hosts can use without a key, a token or TLS.
  */
-#ifndef RF_TOOLS_REGISTRY_EXPOSURE_H
-#define RF_TOOLS_REGISTRY_EXPOSURE_H
+#pragma once
 
 #include "tools/registry/config.h"
 
@@ -17,5 +16,3 @@ struct rf_registry_ports {
 /* Logs one line that names each such port, and what it allows. Logs nothing if there is none. */
 void rf_exposure_warn(const struct rf_registry_config *config, const struct rf_security *security,
                       const struct rf_registry_ports *ports, const struct rf_log *log);
-
-#endif

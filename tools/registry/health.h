@@ -6,8 +6,7 @@
  * It has its own thread, because the main thread can wait for the disk, or for a lock that the hung
  * thread holds.
  */
-#ifndef RF_TOOLS_REGISTRY_HEALTH_H
-#define RF_TOOLS_REGISTRY_HEALTH_H
+#pragma once
 
 #include "core/os/loop.h"
 #include "net/reconcile/thread.h"
@@ -31,5 +30,3 @@ RF_NODISCARD int rf_health_monitor_start(struct rf_health_monitor *monitor, stru
 
 /* Call it before the server stops. Accepts a monitor that is zeroed or stopped. */
 void rf_health_monitor_stop(struct rf_health_monitor *monitor);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * metrics.h - `registry -list-metrics`.
  */
-#ifndef RF_TOOLS_REGISTRY_METRICS_H
-#define RF_TOOLS_REGISTRY_METRICS_H
+#pragma once
 
 #include <stdio.h>
 
@@ -13,5 +12,3 @@
  * The caller checks the stream for errors.
  */
 void rf_registry_print_metrics(FILE *stream);
-
-#endif

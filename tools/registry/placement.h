@@ -5,8 +5,7 @@
  * Only a registry that has answered no lookup in the default placement may be refused.
  * gossip/node/placement_check.c compares the placements.
  */
-#ifndef RF_TOOLS_REGISTRY_PLACEMENT_H
-#define RF_TOOLS_REGISTRY_PLACEMENT_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -36,5 +35,3 @@ RF_NODISCARD int rf_registry_placement_poll(struct rf_registry_placement *placem
  * under another placement. Errors: as above. */
 RF_NODISCARD int rf_registry_placement_await(struct rf_registry_placement *placement,
                                              struct rf_gossip *gossip, struct rf_error *err);
-
-#endif

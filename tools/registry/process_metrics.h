@@ -5,8 +5,7 @@
  *
  * The main thread samples them, so that a scrape makes no system calls on a worker.
  */
-#ifndef RF_TOOLS_REGISTRY_PROCESS_METRICS_H
-#define RF_TOOLS_REGISTRY_PROCESS_METRICS_H
+#pragma once
 
 #include "core/metrics/counters.h"
 
@@ -36,5 +35,3 @@ struct rf_process_metrics {
 /* The first call records the start time. A value that cannot be read, for example without /proc,
  * keeps its previous sample. Threads: one. */
 void rf_process_metrics_sample(struct rf_process_metrics *metrics);
-
-#endif

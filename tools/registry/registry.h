@@ -2,8 +2,7 @@
  *
  * registry.h - the components of a registry, and how they are started and connected.
  */
-#ifndef RF_TOOLS_REGISTRY_REGISTRY_H
-#define RF_TOOLS_REGISTRY_REGISTRY_H
+#pragma once
 
 #include "core/security/tls_files.h"
 #include "gossip/gossip.h"
@@ -84,5 +83,3 @@ void rf_registry_count_kept_files(struct rf_registry *registry);
 
 /* Frees the components in reverse dependency order, also after a failed start. */
 void rf_registry_fini(struct rf_registry *registry);
-
-#endif

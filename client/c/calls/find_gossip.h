@@ -2,8 +2,7 @@
  *
  * find_gossip.h - finds a registry's gossip address from its client address.
  */
-#ifndef RF_CLIENT_C_CALLS_FIND_GOSSIP_H
-#define RF_CLIENT_C_CALLS_FIND_GOSSIP_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/encoding/address.h"
@@ -18,5 +17,3 @@
 RF_NODISCARD int rf_client_find_gossip(const struct rf_host_port *registry,
                                        struct rf_address *addresses, int addresses_max,
                                        struct rf_error *err);
-
-#endif

@@ -3,8 +3,7 @@
  * first_update.h - reads the first update of a WATCH, which is one version of a group however
  * often the group changes. A watch ends only with its connection, so it gets one of its own.
  */
-#ifndef RF_CLIENT_C_CALLS_FIRST_UPDATE_H
-#define RF_CLIENT_C_CALLS_FIRST_UPDATE_H
+#pragma once
 
 #include "client/c/calls/request.h"
 
@@ -17,5 +16,3 @@
  */
 RF_NODISCARD int rf_first_update_read(const struct rf_request *request,
                                       struct regfast_member_list **ret_list, struct rf_error *err);
-
-#endif

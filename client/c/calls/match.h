@@ -2,8 +2,7 @@
  *
  * match.h - lookup calls, shared by the blocking (match.c) and asynchronous (submit.c) APIs.
  */
-#ifndef RF_CLIENT_C_CALLS_MATCH_H
-#define RF_CLIENT_C_CALLS_MATCH_H
+#pragma once
 
 #include "client/c/calls/request.h"
 
@@ -30,5 +29,3 @@ int rf_owners_take(struct rf_call *call, const uint8_t *payload, size_t size, st
 
 /* Frees all submitted requests, completed or not. */
 void rf_client_drop_submissions(struct regfast_client *client);
-
-#endif

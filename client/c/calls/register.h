@@ -2,8 +2,7 @@
  *
  * register.h - what the command line needs of a registration beyond the public API.
  */
-#ifndef RF_CLIENT_C_CALLS_REGISTER_H
-#define RF_CLIENT_C_CALLS_REGISTER_H
+#pragma once
 
 #include "client/c/regfast.h"
 #include "core/value/member.h"
@@ -22,5 +21,3 @@ int rf_registration_report_crash(struct regfast_registration *registration, uint
 /* Whether no change of the member still waits for a registry's answer. Gossip has no such answer.
  */
 bool rf_registration_is_published(struct regfast_registration *registration);
-
-#endif

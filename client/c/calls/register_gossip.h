@@ -2,8 +2,7 @@
  *
  * register_gossip.h - the gossip node of a registration, and its tags.
  */
-#ifndef RF_CLIENT_C_CALLS_REGISTER_GOSSIP_H
-#define RF_CLIENT_C_CALLS_REGISTER_GOSSIP_H
+#pragma once
 
 #include "client/c/calls/registration.h"
 #include "client/c/member/lifecycle/runner.h"
@@ -32,5 +31,3 @@ int rf_register_gossip_status(struct regfast_registration *registration,
  * itself shows neither leased members nor drains. `context` is the registration.
  */
 int rf_register_find_registries(void *context, char *text, size_t size);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * register_options.h - validates the options of a registration. Errors: -EINVAL.
  */
-#ifndef RF_CLIENT_C_CALLS_REGISTER_OPTIONS_H
-#define RF_CLIENT_C_CALLS_REGISTER_OPTIONS_H
+#pragma once
 
 #include "client/c/regfast.h"
 #include "core/base/error.h"
@@ -19,5 +18,3 @@ int rf_register_check_weight(uint32_t weight, uint32_t min, struct rf_error *err
 int rf_register_read_meta(const struct regfast_register_options *options,
                           char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
                           struct rf_error *err);
-
-#endif

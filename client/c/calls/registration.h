@@ -2,8 +2,7 @@
  *
  * registration.h - the state behind the handle of a registration.
  */
-#ifndef RF_CLIENT_C_CALLS_REGISTRATION_H
-#define RF_CLIENT_C_CALLS_REGISTRATION_H
+#pragma once
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -42,5 +41,3 @@ struct regfast_registration {
     struct rf_meta_strings meta;
     struct rf_gossip_tag tags[RF_FIELDS_MAX + RF_META_PAIRS_MAX]; /* of the gossip node */
 };
-
-#endif

@@ -3,8 +3,7 @@
  * request.h - the steps common to the public calls: validate the arguments, encode and send
  * requests, and report errors.
  */
-#ifndef RF_CLIENT_C_CALLS_REQUEST_H
-#define RF_CLIENT_C_CALLS_REQUEST_H
+#pragma once
 
 #include "client/c/connection/client.h"
 #include "client/c/replica/options.h"
@@ -70,5 +69,3 @@ enum {
 
 /* Copies the message to `errbuf` if `code` is negative. Returns `code`. */
 int rf_client_report(int code, const struct rf_error *err, char *errbuf, size_t errbuf_size);
-
-#endif

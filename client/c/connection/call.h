@@ -2,8 +2,7 @@
  *
  * call.h - one request to a registry, and lists of such calls.
  */
-#ifndef RF_CLIENT_C_CONNECTION_CALL_H
-#define RF_CLIENT_C_CONNECTION_CALL_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -85,5 +84,3 @@ static inline struct rf_calls rf_calls_take(struct rf_calls *calls)
     *calls = (struct rf_calls){0};
     return all;
 }
-
-#endif

@@ -6,8 +6,7 @@
  * loop. With one, concurrent blocking calls do not take the lock: each joins a queue and sleeps,
  * and the background thread sends all queued calls with one system call.
  */
-#ifndef RF_CLIENT_C_CONNECTION_CLIENT_H
-#define RF_CLIENT_C_CONNECTION_CLIENT_H
+#pragma once
 
 #include "client/c/connection/state.h"
 
@@ -53,5 +52,3 @@ RF_NODISCARD int rf_client_start_thread(struct regfast_client *client, struct rf
 
 /* Fails the calls of other threads, waits for them to return, and stops the background thread. */
 void rf_client_stop_thread(struct regfast_client *client);
-
-#endif

@@ -5,8 +5,7 @@
  * Their files are read again for each connection, so that a rotation needs no restart. No message
  * includes the token.
  */
-#ifndef RF_CLIENT_C_CONNECTION_CREDENTIALS_H
-#define RF_CLIENT_C_CONNECTION_CREDENTIALS_H
+#pragma once
 
 #include <openssl/types.h>
 
@@ -103,5 +102,3 @@ static inline bool rf_credentials_allow_discovery(const struct rf_credentials *c
 {
     return credentials->tls != NULL || credentials->token[0] == '\0';
 }
-
-#endif

@@ -10,8 +10,7 @@
  *
  * Deadlines are CLOCK_MONOTONIC nanoseconds.
  */
-#ifndef RF_CLIENT_C_CONNECTION_DIAL_H
-#define RF_CLIENT_C_CONNECTION_DIAL_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -72,5 +71,3 @@ void rf_dial_reject(struct rf_dial *dial);
 
 /* The address at which the next dial starts. Requires at least one address. */
 const struct rf_address *rf_dial_resume(const struct rf_dial *dial);
-
-#endif

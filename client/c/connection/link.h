@@ -6,8 +6,7 @@
  *
  * Deadlines are CLOCK_MONOTONIC nanoseconds.
  */
-#ifndef RF_CLIENT_C_CONNECTION_LINK_H
-#define RF_CLIENT_C_CONNECTION_LINK_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -134,5 +133,3 @@ void rf_link_sleep(const struct rf_link *link, int timeout_ms);
  * Threads: any.
  */
 void rf_link_wake(const struct rf_link *link);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * No thread waits for the network while it holds the lock.
  */
-#ifndef RF_CLIENT_C_CONNECTION_LOCK_H
-#define RF_CLIENT_C_CONNECTION_LOCK_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -56,5 +55,3 @@ void rf_lock_close(struct rf_lock *lock);
 
 /* After rf_lock_close: releases the lock, and waits until no other thread uses it. */
 void rf_lock_drain(struct rf_lock *lock);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * log.h - passes lines to the function of regfast_set_log. Threads: any.
  */
-#ifndef RF_CLIENT_C_CONNECTION_LOG_H
-#define RF_CLIENT_C_CONNECTION_LOG_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -15,5 +14,3 @@ bool rf_application_log_is_set(void);
 /* Never waits for the application. It starts a thread, so it is only for rare events. The line is
  * lost if that fails. */
 void rf_application_log(const char *format, ...) RF_PRINTF(1, 2);
-
-#endif

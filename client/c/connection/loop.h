@@ -10,8 +10,7 @@
  *
  * Threads: with a background thread, the caller holds the client's lock.
  */
-#ifndef RF_CLIENT_C_CONNECTION_LOOP_H
-#define RF_CLIENT_C_CONNECTION_LOOP_H
+#pragma once
 
 #include "client/c/connection/state.h"
 
@@ -49,5 +48,3 @@ void rf_client_reset_link(struct regfast_client *client);
  * Errors: as for rf_link_adopt.
  */
 RF_NODISCARD int rf_client_adopt(struct regfast_client *client, int fd, struct rf_error *err);
-
-#endif

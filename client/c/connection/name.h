@@ -7,8 +7,7 @@
  *
  * The addresses may be those of several registries, so they can be shuffled to spread the clients.
  */
-#ifndef RF_CLIENT_C_CONNECTION_NAME_H
-#define RF_CLIENT_C_CONNECTION_NAME_H
+#pragma once
 
 #include <sys/types.h>
 
@@ -51,5 +50,3 @@ void rf_name_shuffle(struct rf_name *name);
 
 /* Abandons the lookup, if there is one. Call it before the struct goes away. */
 void rf_name_end_lookup(struct rf_name *name);
-
-#endif

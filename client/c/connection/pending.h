@@ -6,8 +6,7 @@
  * gets half of the call's remaining time if there is another registry to try, or if the connection
  * was idle and may be dead. Otherwise it gets all of it.
  */
-#ifndef RF_CLIENT_C_CONNECTION_PENDING_H
-#define RF_CLIENT_C_CONNECTION_PENDING_H
+#pragma once
 
 #include "client/c/connection/state.h"
 
@@ -44,5 +43,3 @@ void rf_client_end_calls(struct regfast_client *client, const struct rf_error *e
 
 /* Times out expired retries. Returns whether the attempt of a remaining call has expired. */
 bool rf_calls_expire(struct regfast_client *client, uint64_t now_ns);
-
-#endif

@@ -6,8 +6,7 @@
  *
  * Threads: any.
  */
-#ifndef RF_CLIENT_C_CONNECTION_QUEUE_H
-#define RF_CLIENT_C_CONNECTION_QUEUE_H
+#pragma once
 
 #include <pthread.h>
 #include <stdbool.h>
@@ -41,5 +40,3 @@ bool rf_call_queue_prepare_sleep(struct rf_call_queue *queue);
 
 /* Makes all later pushes fail. */
 void rf_call_queue_close(struct rf_call_queue *queue);
-
-#endif

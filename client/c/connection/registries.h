@@ -9,8 +9,7 @@
  * Configured registries come before discovered ones, and are never forgotten. A discovered one is
  * unproven until it has responded: behind NAT or a load balancer its address may be unreachable.
  */
-#ifndef RF_CLIENT_C_CONNECTION_REGISTRIES_H
-#define RF_CLIENT_C_CONNECTION_REGISTRIES_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -113,5 +112,3 @@ void rf_registries_postpone(struct rf_registries *registries, bool includes_unpr
  */
 void rf_registries_failed(struct rf_registries *registries, struct rf_registry *registry,
                           uint64_t up_ns, uint64_t now_ns);
-
-#endif

@@ -14,8 +14,7 @@
  *
  * If any of these fails, close the connection and call rf_session_begin for the next one.
  */
-#ifndef RF_CLIENT_C_CONNECTION_SESSION_H
-#define RF_CLIENT_C_CONNECTION_SESSION_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -176,5 +175,3 @@ static inline enum rf_cluster_state rf_session_state_of(uint8_t status)
         return RF_CLUSTER_CURRENT;
     }
 }
-
-#endif

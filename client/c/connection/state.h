@@ -2,8 +2,7 @@
  *
  * state.h - the state of a client. client.c calls loop.c, which calls pending.c and watches.c.
  */
-#ifndef RF_CLIENT_C_CONNECTION_STATE_H
-#define RF_CLIENT_C_CONNECTION_STATE_H
+#pragma once
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -90,5 +89,3 @@ static inline size_t rf_client_round_size(const struct regfast_client *client)
     const int addresses_count = client->link.dial.addresses_count; /* 0 for an adopted socket */
     return client->registries.count * (size_t)(addresses_count > 1 ? addresses_count : 1);
 }
-
-#endif

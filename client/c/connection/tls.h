@@ -2,8 +2,7 @@
  *
  * tls.h - the client side of TLS 1.3, on a non-blocking socket. It never raises SIGPIPE.
  */
-#ifndef RF_CLIENT_C_CONNECTION_TLS_H
-#define RF_CLIENT_C_CONNECTION_TLS_H
+#pragma once
 
 #include <openssl/types.h>
 #include <stdbool.h>
@@ -68,5 +67,3 @@ RF_NODISCARD ssize_t rf_tls_client_send(struct rf_tls_client *tls, const uint8_t
 
 /* Whether input is buffered here, for which the socket will not become readable. */
 bool rf_tls_client_has_input(const struct rf_tls_client *tls);
-
-#endif

@@ -7,8 +7,7 @@
  * to the other watches and calls, repeats its request with each heartbeat, and tries the other
  * registries again after RF_REGISTRY_AVOID_MS.
  */
-#ifndef RF_CLIENT_C_CONNECTION_WATCHES_H
-#define RF_CLIENT_C_CONNECTION_WATCHES_H
+#pragma once
 
 #include <stdint.h>
 
@@ -100,5 +99,3 @@ void rf_client_watch_free(struct regfast_watch *watch);
 
 /* Frees all watches. */
 void rf_client_watches_free(struct regfast_client *client);
-
-#endif

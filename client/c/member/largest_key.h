@@ -6,8 +6,7 @@
  *
  * Threads: any.
  */
-#ifndef RF_CLIENT_C_MEMBER_LARGEST_KEY_H
-#define RF_CLIENT_C_MEMBER_LARGEST_KEY_H
+#pragma once
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -47,5 +46,3 @@ uint32_t rf_largest_key_round(struct rf_largest_key *largest, double cost);
 
 /* Implements regfast_largest_key. */
 int rf_largest_key_get(struct rf_largest_key *largest, char *ret_key, size_t *ret_size);
-
-#endif

@@ -6,8 +6,7 @@
  * Without rebalancing, neither the thread nor its memory exists until the application reports a
  * request.
  */
-#ifndef RF_CLIENT_C_MEMBER_REPORTER_H
-#define RF_CLIENT_C_MEMBER_REPORTER_H
+#pragma once
 
 #include "client/c/member/exclusive/exclusive.h"
 
@@ -37,5 +36,3 @@ int rf_reporter_largest_key(struct rf_reporter *reporter, char *ret_key, size_t 
 /* Both wait for the thread, and accept NULL. */
 void rf_reporter_stop(struct rf_reporter *reporter);
 void rf_reporter_free(struct rf_reporter *reporter);
-
-#endif

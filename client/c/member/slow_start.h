@@ -8,8 +8,7 @@
  * members start together or restart in quick succession. A member with others in its zone counts
  * only those, because lookups may stay there. client/go/slowstart.go has the same rules.
  */
-#ifndef RF_CLIENT_C_MEMBER_SLOW_START_H
-#define RF_CLIENT_C_MEMBER_SLOW_START_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -46,5 +45,3 @@ RF_NODISCARD int rf_slow_start_status(struct rf_slow_start *ramp, struct rf_erro
 
 /* It follows rf_runner_close, and waits for the thread, which may be in a call to a registry. */
 void rf_slow_start_free(struct rf_slow_start *ramp);
-
-#endif

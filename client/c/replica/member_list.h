@@ -3,8 +3,7 @@
  * member_list.h - builds a struct regfast_member_list in one allocation, in two passes: measure
  * every member, allocate, and add the same members.
  */
-#ifndef RF_CLIENT_C_REPLICA_MEMBER_LIST_H
-#define RF_CLIENT_C_REPLICA_MEMBER_LIST_H
+#pragma once
 
 #include "client/c/regfast.h"
 #include "core/value/member.h"
@@ -39,5 +38,3 @@ uint32_t rf_public_default_weight(const struct regfast_member_list *list);
 
 /* The zone in valid metadata, borrowed from it, or "". */
 const char *rf_public_meta_zone(const struct regfast_meta *meta, size_t count);
-
-#endif

@@ -5,8 +5,7 @@
  * They are recorded as arcs, so no old ring is kept alive. If a record would exceed its limits, or
  * memory runs out, it covers all keys instead: it may report too much, but never too little.
  */
-#ifndef RF_CLIENT_C_REPLICA_MOVES_H
-#define RF_CLIENT_C_REPLICA_MOVES_H
+#pragma once
 
 #include "client/c/regfast.h"
 #include "client/c/replica/view.h"
@@ -51,5 +50,3 @@ bool rf_moves_is_empty(const struct rf_moves *moves);
 struct regfast_moves *rf_moves_take(struct rf_moves *moves);
 
 void rf_moves_clear(struct rf_moves *moves);
-
-#endif

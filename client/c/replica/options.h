@@ -2,8 +2,7 @@
  *
  * options.h - reads the option structs of the public API, which may be older or newer than ours.
  */
-#ifndef RF_CLIENT_C_REPLICA_OPTIONS_H
-#define RF_CLIENT_C_REPLICA_OPTIONS_H
+#pragma once
 
 #include "client/c/regfast.h"
 #include "core/wire/wire.h"
@@ -20,5 +19,3 @@ RF_NODISCARD int rf_client_read_options(const char *name, const void *options, s
 /* Validates a caller's options, which may be NULL. The result borrows them. Errors: -EINVAL. */
 RF_NODISCARD int rf_match_options_read(const struct regfast_match_options *options,
                                        struct rf_match_options *ret_options, struct rf_error *err);
-
-#endif

@@ -6,8 +6,7 @@
  * another one that has taken over the id.
  * Threads: any. A forked child starts without members.
  */
-#ifndef RF_CLIENT_C_REPLICA_OWN_MEMBERS_H
-#define RF_CLIENT_C_REPLICA_OWN_MEMBERS_H
+#pragma once
 
 #include <stdint.h>
 
@@ -44,5 +43,3 @@ struct rf_replaced_cache {
 /* Like regfast_is_replaced, but takes no lock while the arguments and the members stay the same. */
 bool rf_is_replaced_cached(struct rf_replaced_cache *cache, const char *group, const char *id,
                            const char *addr);
-
-#endif

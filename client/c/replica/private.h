@@ -7,8 +7,7 @@
  * that is accepted is "published" to the readers as an immutable "view". The copy is "current" for
  * a limited time after a registry that has a majority has confirmed it.
  */
-#ifndef RF_CLIENT_C_REPLICA_PRIVATE_H
-#define RF_CLIENT_C_REPLICA_PRIVATE_H
+#pragma once
 
 #include <pthread.h>
 
@@ -91,5 +90,3 @@ static inline const struct rf_view *rf_replica_view(const struct rf_replica *rep
 {
     return rf_view_of(rf_hazard_current(&replica->hazard));
 }
-
-#endif

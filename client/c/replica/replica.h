@@ -11,8 +11,7 @@
  * Threads: one writer at a time handles connections and pages. Status, members and readers are
  * thread-safe. Memory is bounded by rf_replica_set_size_max, twice over during an update.
  */
-#ifndef RF_CLIENT_C_REPLICA_REPLICA_H
-#define RF_CLIENT_C_REPLICA_REPLICA_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -164,5 +163,3 @@ struct rf_hazard *rf_replica_views(struct rf_replica *replica);
  */
 RF_NODISCARD int rf_replica_reader_new(struct rf_replica *replica,
                                        struct regfast_reader **ret_reader);
-
-#endif

@@ -5,8 +5,7 @@
  * The writer records moves before it publishes a view. A tracker's descriptor is a timerfd, so it
  * reports the end of that time even if the writer does not run.
  */
-#ifndef RF_CLIENT_C_REPLICA_TRACKER_H
-#define RF_CLIENT_C_REPLICA_TRACKER_H
+#pragma once
 
 #include "client/c/regfast.h"
 #include "client/c/replica/view.h"
@@ -32,5 +31,3 @@ bool rf_trackers_would_miss(struct rf_replica *replica, const struct rf_wire_wat
  * all that the registry has sent; 0 ends that time now. Wakes the trackers that have news.
  */
 void rf_replica_renew(struct rf_replica *replica, uint64_t until_ns);
-
-#endif

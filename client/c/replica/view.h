@@ -2,8 +2,7 @@
  *
  * view.h - what a replica's readers see: an immutable state of one group, with precomputed results.
  */
-#ifndef RF_CLIENT_C_REPLICA_VIEW_H
-#define RF_CLIENT_C_REPLICA_VIEW_H
+#pragma once
 
 #include <stdalign.h>
 #include <stdbool.h>
@@ -94,5 +93,3 @@ struct rf_view_source {
  * Errors: -ENOMEM; nothing has changed.
  */
 RF_NODISCARD int rf_view_new(const struct rf_view_source *source, struct rf_view **ret_view);
-
-#endif

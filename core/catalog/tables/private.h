@@ -5,8 +5,7 @@
  * The member table tells the cache of each new version of a group (rf_ring_cache_follow and
  * rf_ring_cache_install). Readers leave their requests in struct rf_ring_use.
  */
-#ifndef RF_CORE_CATALOG_TABLES_PRIVATE_H
-#define RF_CORE_CATALOG_TABLES_PRIVATE_H
+#pragma once
 
 #include "core/catalog/member_table_private.h"
 
@@ -136,5 +135,3 @@ void rf_eviction_count_rebuild(struct rf_member_table *table, struct rf_member_t
  * have grown. Returns false if that has to wait.
  */
 bool rf_eviction_trim(struct rf_member_table *table, uint64_t now_ns);
-
-#endif

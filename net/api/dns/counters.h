@@ -2,8 +2,7 @@
  *
  * counters.h - the counters of the DNS thread.
  */
-#ifndef RF_NET_API_DNS_COUNTERS_H
-#define RF_NET_API_DNS_COUNTERS_H
+#pragma once
 
 #include "core/metrics/counters.h"
 #include "net/service/code.h"
@@ -23,5 +22,3 @@ struct rf_dns_counters {
 enum { RF_DNS_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_DNS_COUNTERS) };
 
 extern const struct rf_counter_info rf_dns_counters_info[RF_DNS_COUNTERS_COUNT];
-
-#endif

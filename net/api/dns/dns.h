@@ -2,8 +2,7 @@
  *
  * dns.h - answers one DNS query from a catalog, as described in docs/reference/dns.md.
  */
-#ifndef RF_NET_API_DNS_DNS_H
-#define RF_NET_API_DNS_DNS_H
+#pragma once
 
 #include "core/catalog/catalog.h"
 #include "core/security/tokens.h"
@@ -36,5 +35,3 @@ struct rf_dns_context {
  */
 size_t rf_dns_answer(const struct rf_dns_context *context, const uint8_t *in, size_t in_size,
                      uint8_t *out);
-
-#endif

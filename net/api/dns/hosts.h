@@ -4,8 +4,7 @@
  *
  * Threads: one.
  */
-#ifndef RF_NET_API_DNS_HOSTS_H
-#define RF_NET_API_DNS_HOSTS_H
+#pragma once
 
 #include "core/base/hash_table.h"
 #include "core/base/list.h"
@@ -56,5 +55,3 @@ const struct rf_dns_hosts *rf_dns_hosts_of(struct rf_dns_cache *cache,
                                            const struct rf_group *group);
 
 void rf_dns_cache_fini(struct rf_dns_cache *cache);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * names.h - what the names in the zone "regfast." mean, and how groups and members get theirs.
  */
-#ifndef RF_NET_API_DNS_NAMES_H
-#define RF_NET_API_DNS_NAMES_H
+#pragma once
 
 #include "core/catalog/catalog.h"
 #include "core/encoding/address.h"
@@ -56,5 +55,3 @@ bool rf_dns_host_parse(const char *addr, struct rf_dns_host *ret_host);
 /* Writes the host's name as a message has it, and returns its size. An IP address gets a name below
  * by-ip.regfast. */
 size_t rf_dns_host_encode(const struct rf_dns_host *host, uint8_t out[RF_DNS_NAME_SIZE_MAX]);
-
-#endif

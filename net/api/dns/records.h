@@ -3,8 +3,7 @@
  * records.h - members as DNS records. Each function appends records for the name in the question,
  * as many as fit, and none twice.
  */
-#ifndef RF_NET_API_DNS_RECORDS_H
-#define RF_NET_API_DNS_RECORDS_H
+#pragma once
 
 #include "core/encoding/address.h"
 #include "core/value/member.h"
@@ -43,5 +42,3 @@ void rf_dns_add_name_server(struct rf_dns_reply *reply, const struct rf_dns_host
 
 /* The zone's SOA. In a reply without an answer it says how long resolvers may keep that reply. */
 void rf_dns_add_zone(struct rf_dns_reply *reply, enum rf_dns_section section);
-
-#endif

@@ -3,8 +3,7 @@
  * grpc.h - the table of gRPC methods. Connect clients may call the unary ones with
  * application/proto.
  */
-#ifndef RF_NET_API_GRPC_GRPC_H
-#define RF_NET_API_GRPC_GRPC_H
+#pragma once
 
 #include "net/api/grpc/protobuf.h"
 #include "net/rpc/access.h"
@@ -29,5 +28,3 @@ void rf_grpc_admit(struct rf_rpc *call, const struct rf_service_context *context
 
 /* Routes a gRPC call, whose request may still be incomplete. */
 void rf_grpc_answer(struct rf_rpc *call, const struct rf_service_context *context);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * methods.h - the handlers that the table of gRPC methods names.
  */
-#ifndef RF_NET_API_GRPC_METHODS_H
-#define RF_NET_API_GRPC_METHODS_H
+#pragma once
 
 #include "net/api/grpc/protobuf.h"
 
@@ -23,5 +22,3 @@ rf_grpc_method rf_grpc_drain, rf_grpc_undrain, rf_grpc_drains, rf_grpc_set_mark,
 
 /* standard.c: the services that tools expect of any gRPC server */
 rf_grpc_method rf_grpc_health_check, rf_grpc_health_watch, rf_grpc_reflect;
-
-#endif

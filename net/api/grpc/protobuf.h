@@ -5,8 +5,7 @@
  * gRPC puts a prefix before each message. The body of a Connect call is one message without a
  * prefix.
  */
-#ifndef RF_NET_API_GRPC_PROTOBUF_H
-#define RF_NET_API_GRPC_PROTOBUF_H
+#pragma once
 
 #include <protobuf-c/protobuf-c.h>
 
@@ -69,5 +68,3 @@ struct rf_protobuf_name {
 /* Wraps an id, group or address as a field, which borrows it or `space`. Invalid UTF-8 becomes
  * U+FFFD, because clients would reject the entire message. */
 ProtobufCBinaryData rf_protobuf_name(const char *name, struct rf_protobuf_name *space);
-
-#endif

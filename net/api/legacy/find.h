@@ -2,8 +2,7 @@
  *
  * find.h - finds a group, and reports errors as the Go registry does.
  */
-#ifndef RF_NET_API_LEGACY_FIND_H
-#define RF_NET_API_LEGACY_FIND_H
+#pragma once
 
 #include "net/rpc/call.h"
 #include "net/service/lookup.h"
@@ -14,5 +13,3 @@ const char *rf_legacy_message(const struct rf_result *result);
 /* Like rf_api_find, with the Go registry's messages and gRPC status. NULL: the call has failed. */
 const struct rf_group *rf_legacy_find(struct rf_rpc *call, const struct rf_service_context *context,
                                       struct rf_slice name, enum rf_need need);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * http.h - the Go registry's API in JSON.
  */
-#ifndef RF_NET_API_LEGACY_HTTP_H
-#define RF_NET_API_LEGACY_HTTP_H
+#pragma once
 
 #include "net/rpc/router.h"
 
@@ -12,5 +11,3 @@ rf_handler rf_legacy_match, rf_legacy_members;
 
 /* POST /R/Match and /R/Members, for clients of the Connect protocol. */
 rf_handler rf_connect_match, rf_connect_members;
-
-#endif

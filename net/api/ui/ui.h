@@ -2,8 +2,7 @@
  *
  * ui.h - the web UI at /, and the routes that it polls.
  */
-#ifndef RF_NET_API_UI_UI_H
-#define RF_NET_API_UI_UI_H
+#pragma once
 
 #include "net/rpc/router.h"
 
@@ -12,5 +11,3 @@ rf_handler rf_ui_html, rf_ui_status, rf_ui_ring, rf_ui_registries;
 /* Redirects a plaintext GET to the page at https://, if the registry requires TLS. Returns whether
  * that has ended the call. */
 bool rf_ui_redirect(const struct rf_request *request);
-
-#endif

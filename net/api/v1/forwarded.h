@@ -5,8 +5,7 @@
  * A proxy and the member behind it must read the same key, so what web frameworks read in different
  * ways is an error. Messages never quote the request: a key may be a session's secret.
  */
-#ifndef RF_NET_API_V1_FORWARDED_H
-#define RF_NET_API_V1_FORWARDED_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/base/slice.h"
@@ -47,5 +46,3 @@ RF_NODISCARD int rf_forwarded_segment(struct rf_slice uri, uint64_t number, uint
  */
 RF_NODISCARD int rf_forwarded_cookie(struct rf_slice cookies, struct rf_slice name,
                                      struct rf_slice *key, struct rf_error *err);
-
-#endif

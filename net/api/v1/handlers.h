@@ -2,8 +2,7 @@
  *
  * handlers.h - the routes under /v1, as described in docs/reference/http-grpc.md.
  */
-#ifndef RF_NET_API_V1_HANDLERS_H
-#define RF_NET_API_V1_HANDLERS_H
+#pragma once
 
 #include "net/rpc/router.h"
 
@@ -24,5 +23,3 @@ rf_handler rf_v1_drains, rf_v1_marks, rf_v1_group_history, rf_v1_history;
 /* proxy.c: for reverse proxies, as docs/guides/proxies.md uses them */
 rf_handler rf_v1_route;   /* the owner of a forwarded request's key, in headers */
 rf_handler rf_v1_traefik; /* for Traefik's HTTP provider */
-
-#endif

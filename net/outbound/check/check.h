@@ -14,8 +14,7 @@
  *
  * Threads: one at a time, for all checks of a process.
  */
-#ifndef RF_NET_OUTBOUND_CHECK_CHECK_H
-#define RF_NET_OUTBOUND_CHECK_CHECK_H
+#pragma once
 
 #include <poll.h>
 
@@ -85,5 +84,3 @@ uint64_t rf_check_deadline_ns(const struct rf_check *check);
  * step that ends an attempt never begins the next, so a caller can let checks take turns.
  */
 bool rf_check_step(struct rf_check *check, uint64_t now_ns);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * Each has one field, so they are coded here: `regfast` does not link protobuf-c.
  */
-#ifndef RF_NET_OUTBOUND_CHECK_GRPC_HEALTH_H
-#define RF_NET_OUTBOUND_CHECK_GRPC_HEALTH_H
+#pragma once
 
 #include "core/base/slice.h"
 #include "core/value/check_target.h"
@@ -36,5 +35,3 @@ void rf_grpc_health_take_body(struct rf_grpc_health *response, struct rf_slice b
 /* After the response has ended: "" if the service is serving, otherwise why not. May use `text`. */
 const char *rf_grpc_health_verdict(const struct rf_grpc_health *response,
                                    char text[RF_GRPC_HEALTH_TEXT_SIZE]);
-
-#endif

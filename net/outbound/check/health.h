@@ -2,8 +2,7 @@
  *
  * health.h - turns the results of a check into health, and schedules its attempts.
  */
-#ifndef RF_NET_OUTBOUND_CHECK_HEALTH_H
-#define RF_NET_OUTBOUND_CHECK_HEALTH_H
+#pragma once
 
 #include "core/value/check_target.h"
 #include "core/value/member.h"
@@ -31,5 +30,3 @@ uint64_t rf_health_period_ns(const struct rf_health *health,
 
 /* For a service that is not healthy. */
 enum rf_failure rf_health_failure(const struct rf_health *health);
-
-#endif

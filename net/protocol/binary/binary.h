@@ -2,8 +2,7 @@
  *
  * binary.h - the server's side of the binary protocol (docs/reference/binary-protocol.md).
  */
-#ifndef RF_NET_PROTOCOL_BINARY_BINARY_H
-#define RF_NET_PROTOCOL_BINARY_BINARY_H
+#pragma once
 
 #include "core/wire/wire.h"
 #include "net/protocol/protocol.h"
@@ -22,5 +21,3 @@ enum rf_access rf_binary_access(enum rf_wire_op op);
 
 /* Only watches and writes allocate memory. */
 extern const struct rf_protocol rf_binary_protocol;
-
-#endif

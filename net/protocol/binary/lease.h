@@ -6,8 +6,7 @@
  * The handler, rf_binary_answer_lease in operations.c, calls rf_binary_lease_start. When the write
  * is done, the worker runs the protocol again, and rf_binary_leases_step writes the reply.
  */
-#ifndef RF_NET_PROTOCOL_BINARY_LEASE_H
-#define RF_NET_PROTOCOL_BINARY_LEASE_H
+#pragma once
 
 #include "core/wire/member.h"
 #include "net/protocol/protocol.h"
@@ -49,5 +48,3 @@ uint64_t rf_binary_leases_deadline_ns(const struct rf_peer *peer, uint64_t now_n
 
 /* Implements rf_protocol.end. */
 void rf_binary_leases_end(struct rf_peer *peer);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * lookups.h - the operations of the binary protocol that find the owners of keys.
  */
-#ifndef RF_NET_PROTOCOL_BINARY_LOOKUPS_H
-#define RF_NET_PROTOCOL_BINARY_LOOKUPS_H
+#pragma once
 
 #include "net/protocol/binary/operations.h"
 
@@ -24,5 +23,3 @@ enum answer rf_binary_answer_lookups(struct run *run, const struct request *firs
                                      rf_binary_handler *dispatch);
 
 rf_binary_handler rf_binary_fail_lookup, rf_binary_answer_match_many;
-
-#endif

@@ -6,8 +6,7 @@
  * Requests are charged in units of "work" (net/service/work.h). A connection gets a limited amount
  * at a time, its "turn". A worker is "busy" once it has used the budget of its current round.
  */
-#ifndef RF_NET_PROTOCOL_BINARY_OPERATIONS_H
-#define RF_NET_PROTOCOL_BINARY_OPERATIONS_H
+#pragma once
 
 #include "core/base/clock.h"
 #include "net/protocol/binary/status.h"
@@ -200,5 +199,3 @@ typedef enum answer rf_binary_handler(struct run *run, const struct request *req
 rf_binary_handler rf_binary_answer_members, rf_binary_answer_groups, rf_binary_answer_info,
     rf_binary_answer_ping, rf_binary_answer_watch, rf_binary_answer_lease, rf_binary_answer_auth,
     rf_binary_answer_gossip, rf_binary_answer_unknown;
-
-#endif

@@ -2,8 +2,7 @@
  *
  * status.h - translates the service layer's results into statuses of the binary protocol.
  */
-#ifndef RF_NET_PROTOCOL_BINARY_STATUS_H
-#define RF_NET_PROTOCOL_BINARY_STATUS_H
+#pragma once
 
 #include "core/wire/wire.h"
 #include "net/service/code.h"
@@ -38,5 +37,3 @@ static inline enum rf_wire_status rf_binary_error_status(enum rf_code code)
         return RF_WIRE_UNAVAILABLE;
     }
 }
-
-#endif

@@ -2,8 +2,7 @@
  *
  * watch.h - WATCH in the binary protocol. net/service/watches.h decides when a watch is due.
  */
-#ifndef RF_NET_PROTOCOL_BINARY_WATCH_H
-#define RF_NET_PROTOCOL_BINARY_WATCH_H
+#pragma once
 
 #include "core/wire/wire.h"
 #include "net/protocol/protocol.h"
@@ -27,5 +26,3 @@ bool rf_binary_watches_are_authorized(const struct rf_peer *peer,
 /* Implements rf_protocol.finish. Unless the server is stopping, the connection stays open for the
  * first update of each watch, and for any update in progress. */
 bool rf_binary_finish(struct rf_peer *peer, bool is_stopping);
-
-#endif

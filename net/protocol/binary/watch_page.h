@@ -7,8 +7,7 @@
  * sent in their newer state, followed by everything that has changed since the first page. So an
  * update always ends, however often the group changes.
  */
-#ifndef RF_NET_PROTOCOL_BINARY_WATCH_PAGE_H
-#define RF_NET_PROTOCOL_BINARY_WATCH_PAGE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -46,5 +45,3 @@ static inline bool rf_watch_is_behind(const struct rf_watch_cursor *cursor,
 size_t rf_watch_page_encode(struct rf_watch_cursor *cursor, const struct rf_group *group,
                             const struct rf_catalog *catalog, uint64_t instance,
                             uint32_t request_id, uint8_t *out, size_t out_size);
-
-#endif

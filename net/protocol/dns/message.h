@@ -3,8 +3,7 @@
  * message.h - reads a DNS query and writes its reply: RFC 1035, with EDNS (RFC 6891) and its
  * extended errors (RFC 8914).
  */
-#ifndef RF_NET_PROTOCOL_DNS_MESSAGE_H
-#define RF_NET_PROTOCOL_DNS_MESSAGE_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -99,5 +98,3 @@ unsigned rf_dns_reply_count(const struct rf_dns_reply *reply, enum rf_dns_sectio
 /* Returns the size of the reply. `why` (may be NULL) is sent as an extended error if the client
  * supports EDNS and it fits. */
 size_t rf_dns_reply_end(struct rf_dns_reply *reply, enum rf_dns_code code, const char *why);
-
-#endif

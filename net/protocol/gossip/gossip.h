@@ -6,8 +6,7 @@
  * push/pull. The reply is memberlist's error message, which registries, libregfast and Serf agents
  * all log.
  */
-#ifndef RF_NET_PROTOCOL_GOSSIP_GOSSIP_H
-#define RF_NET_PROTOCOL_GOSSIP_GOSSIP_H
+#pragma once
 
 #include <stddef.h>
 #include <stdint.h>
@@ -36,5 +35,3 @@ enum rf_gossip_first rf_gossip_first(const uint8_t *data, size_t size);
 /* Encodes the reply to a push/pull, and returns its size. `address` is the gossip address, or NULL
  * if it is not known yet. */
 size_t rf_gossip_refusal_encode(uint8_t out[RF_GOSSIP_REFUSAL_SIZE_MAX], const char *address);
-
-#endif

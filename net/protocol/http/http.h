@@ -2,8 +2,7 @@
  *
  * http.h - the server side of HTTP/1.1, one call at a time. An idle connection has no state.
  */
-#ifndef RF_NET_PROTOCOL_HTTP_HTTP_H
-#define RF_NET_PROTOCOL_HTTP_HTTP_H
+#pragma once
 
 #include "net/protocol/http/parser.h"
 #include "net/protocol/protocol.h"
@@ -14,5 +13,3 @@ extern const struct rf_protocol rf_http_protocol;
 enum rf_protocol_status rf_http_notify(struct rf_peer *peer,
                                        const struct rf_service_context *context, uint8_t *out,
                                        size_t out_size, struct rf_protocol_result *ret_result);
-
-#endif

@@ -6,8 +6,7 @@
  * with CRLF, headers are not folded, a body has one length or is chunked, and chunk extensions are
  * well formed.
  */
-#ifndef RF_NET_PROTOCOL_HTTP_PARSER_H
-#define RF_NET_PROTOCOL_HTTP_PARSER_H
+#pragma once
 
 #include "net/rpc/call.h"
 
@@ -34,5 +33,3 @@ struct rf_http_parser {
  * failure the connection must be closed. */
 size_t rf_http_parse(struct rf_http_parser *parser, struct rf_rpc *call, const uint8_t *in,
                      size_t in_size);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * receive.h - passes a client's frames to libnghttp2, whose callbacks fill in the calls.
  */
-#ifndef RF_NET_PROTOCOL_HTTP2_RECEIVE_H
-#define RF_NET_PROTOCOL_HTTP2_RECEIVE_H
+#pragma once
 
 #include "net/protocol/http2/session.h"
 
@@ -16,5 +15,3 @@ size_t rf_http2_need(const struct rf_http2_session *session, const uint8_t *in, 
  * true. Returns the frame's stream if it is still open. */
 struct rf_http2_stream *rf_http2_receive(struct rf_http2_session *session, const uint8_t *in,
                                          size_t size);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * send.h - answers the call of a stream, and submits its reply to libnghttp2.
  */
-#ifndef RF_NET_PROTOCOL_HTTP2_SEND_H
-#define RF_NET_PROTOCOL_HTTP2_SEND_H
+#pragma once
 
 #include "net/protocol/http2/session.h"
 
@@ -15,5 +14,3 @@ void rf_http2_set_send_callbacks(nghttp2_session_callbacks *callbacks);
 /* Advances a stream as far as its request, the output, the turn and flow control allow. Returns
  * false if the stream was freed or the session has failed. */
 bool rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *stream);
-
-#endif

@@ -7,8 +7,7 @@
  * streams, which serve them and enforce their timeouts. An idle watch or long poll is "parked":
  * passes skip it. Points in time are from rf_clock_ns.
  */
-#ifndef RF_NET_PROTOCOL_HTTP2_SESSION_H
-#define RF_NET_PROTOCOL_HTTP2_SESSION_H
+#pragma once
 
 #include <nghttp2/nghttp2.h>
 
@@ -167,5 +166,3 @@ size_t rf_http2_write_goaway(const struct rf_http2_session *session, uint32_t co
 /* A connection error: sends GOAWAY with a short text, and sets `has_failed`. Only the first counts.
  * A callback then returns NGHTTP2_ERR_CALLBACK_FAILURE. */
 void rf_http2_fail(struct rf_http2_session *session, uint32_t code, const char *text);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * server.h - one thread that answers DNS from the published catalog, over UDP and TCP.
  */
-#ifndef RF_NET_SERVER_DNS_SERVER_H
-#define RF_NET_SERVER_DNS_SERVER_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/sync/publish.h"
@@ -43,5 +42,3 @@ void rf_dns_server_reload(struct rf_dns_server *server, struct rf_security *secu
 /* Ends the thread and closes the connections. A new client gets 250 ms to send its query. Anything
  * queued in the two sockets stays for the next server. Accepts NULL. */
 void rf_dns_server_free(struct rf_dns_server *server);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * sockets.h - the two sockets of a DNS port.
  */
-#ifndef RF_NET_SERVER_DNS_SOCKETS_H
-#define RF_NET_SERVER_DNS_SOCKETS_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/encoding/address.h"
@@ -27,5 +26,3 @@ RF_NODISCARD int rf_dns_sockets_open(const char *addr, struct rf_dns_sockets *re
 
 /* Sets the options that the server needs; another process may have opened the sockets. */
 RF_NODISCARD int rf_dns_sockets_prepare(const struct rf_dns_sockets *sockets);
-
-#endif

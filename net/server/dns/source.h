@@ -2,8 +2,7 @@
  *
  * source.h - answers from the catalog that is published now. Threads: the DNS thread.
  */
-#ifndef RF_NET_SERVER_DNS_SOURCE_H
-#define RF_NET_SERVER_DNS_SOURCE_H
+#pragma once
 
 #include "core/base/random.h"
 #include "core/sync/publish.h"
@@ -45,5 +44,3 @@ static inline size_t rf_dns_source_answer(struct rf_dns_source *source,
     rf_reader_leave(&source->reader);
     return size;
 }
-
-#endif

@@ -3,8 +3,7 @@
  * tcp.h - DNS over TCP (RFC 7766). A connection holds one query and one reply. Its next query stays
  * in the kernel until the reply is sent. No function here blocks.
  */
-#ifndef RF_NET_SERVER_DNS_TCP_H
-#define RF_NET_SERVER_DNS_TCP_H
+#pragma once
 
 #include "core/base/list.h"
 #include "net/server/dns/source.h"
@@ -34,5 +33,3 @@ void rf_dns_tcp_retry(struct rf_dns_tcp *tcp, uint64_t now_ns);
 
 /* Closes idle connections; all at UINT64_MAX. Returns when to call it again; UINT64_MAX: never. */
 uint64_t rf_dns_tcp_expire(struct rf_dns_tcp *tcp, uint64_t now_ns);
-
-#endif

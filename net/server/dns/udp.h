@@ -2,8 +2,7 @@
  *
  * udp.h - DNS over UDP.
  */
-#ifndef RF_NET_SERVER_DNS_UDP_H
-#define RF_NET_SERVER_DNS_UDP_H
+#pragma once
 
 #include <netinet/in.h>
 #include <sys/socket.h>
@@ -43,5 +42,3 @@ void rf_dns_udp_serve(struct rf_dns_udp *udp);
 
 /* Tries the queries again that wait for rings. */
 void rf_dns_udp_retry(struct rf_dns_udp *udp);
-
-#endif

@@ -7,8 +7,7 @@
  * the delta's base, the cluster state and any filter. Bodies with the same key differ only in
  * `version` and `variant`. A member's "share" is the fraction of the ring that it owns.
  */
-#ifndef RF_NET_SERVICE_ENCODE_BODY_H
-#define RF_NET_SERVICE_ENCODE_BODY_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -149,5 +148,3 @@ bool rf_body_encode(struct rf_body *body, const struct rf_body_view *view,
 bool rf_body_encode_after(struct rf_body *body, const struct rf_body *previous,
                           const struct rf_body_view *view, struct rf_buffer_pool *pool,
                           uint32_t size_max);
-
-#endif

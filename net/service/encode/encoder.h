@@ -7,8 +7,7 @@
  *
  * Workers share one lock, which covers only the cache's table and lists. Lookups never take it.
  */
-#ifndef RF_NET_SERVICE_ENCODE_ENCODER_H
-#define RF_NET_SERVICE_ENCODE_ENCODER_H
+#pragma once
 
 #include "net/service/context.h"
 #include "net/service/encode/body.h"
@@ -77,5 +76,3 @@ void rf_body_wait_end(struct rf_body_wait *wait);
 
 /* Drops a reference. The encoder's thread frees a large body. NULL is allowed. */
 void rf_body_release(struct rf_body *body);
-
-#endif

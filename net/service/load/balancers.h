@@ -2,8 +2,7 @@
  *
  * balancers.h - one worker's balancers, for the groups in which lookups use zones or spread.
  */
-#ifndef RF_NET_SERVICE_LOAD_BALANCERS_H
-#define RF_NET_SERVICE_LOAD_BALANCERS_H
+#pragma once
 
 #include "core/balance/balancer.h"
 #include "core/base/list.h"
@@ -42,5 +41,3 @@ struct rf_balancer *rf_balancers_use(struct rf_balancers *balancers, const struc
 bool rf_balancers_choose(struct rf_balancers *balancers, const struct rf_group *group,
                          uint64_t hash, const struct rf_match_options *options, uint64_t now_ns,
                          struct rf_choice *ret_choice, size_t *work);
-
-#endif

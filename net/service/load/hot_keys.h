@@ -7,8 +7,7 @@
  *
  * Method: Misra-Gries, as in core/balance/spreader.h, in sets of eight counters.
  */
-#ifndef RF_NET_SERVICE_LOAD_HOT_KEYS_H
-#define RF_NET_SERVICE_LOAD_HOT_KEYS_H
+#pragma once
 
 #include "core/base/random.h"
 #include "core/catalog/catalog.h"
@@ -73,5 +72,3 @@ struct rf_hot_list {
  * microseconds. */
 void rf_hot_keys_list(struct rf_hot_keys *hot, const struct rf_group *group, uint64_t now_ns,
                       struct rf_hot_list *ret_list);
-
-#endif

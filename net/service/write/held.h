@@ -5,8 +5,7 @@
  *
  * Threads: the connection's worker.
  */
-#ifndef RF_NET_SERVICE_WRITE_HELD_H
-#define RF_NET_SERVICE_WRITE_HELD_H
+#pragma once
 
 #include "net/service/write/write_queue.h"
 
@@ -44,5 +43,3 @@ bool rf_held_lease_is_renewal(const struct rf_held_lease *held, const struct rf_
 
 /* Submits RF_LEASE_CLOSED. If memory is short, the lease lasts for its TTL instead. */
 void rf_held_lease_report_close(const struct rf_held_lease *held);
-
-#endif

@@ -10,8 +10,7 @@
  * A connection can "hold" a lease that was written on it. If the client then closes the connection,
  * the lease table is told at once (RF_LEASE_CLOSED), instead of waiting for the TTL.
  */
-#ifndef RF_NET_SERVICE_WRITE_WRITE_H
-#define RF_NET_SERVICE_WRITE_WRITE_H
+#pragma once
 
 #include "core/security/tokens.h"
 #include "core/value/meta.h"
@@ -155,5 +154,3 @@ uint64_t rf_writes_leases_end_ns(const struct rf_client_state *client_state);
 void rf_writes_collect(struct rf_writes *writes,
                        void (*wake)(void *context, struct rf_client_state *client_state),
                        void *context);
-
-#endif

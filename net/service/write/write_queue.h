@@ -12,8 +12,7 @@
  * tools/registry/admin/admin.c consumes admin requests. A worker empties its inbox in
  * rf_writes_collect.
  */
-#ifndef RF_NET_SERVICE_WRITE_WRITE_QUEUE_H
-#define RF_NET_SERVICE_WRITE_WRITE_QUEUE_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -196,5 +195,3 @@ static inline struct rf_pending_write *rf_pending_write_pop(struct rf_list *list
 {
     return RF_LIST_POP(list, struct rf_pending_write, link);
 }
-
-#endif

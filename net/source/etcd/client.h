@@ -14,8 +14,7 @@
  * Threads: a client is used by one thread. Only rf_etcd_client_new and rf_etcd_client_run block.
  * Callbacks run inside rf_etcd_client_run, and may start, send on and cancel any call.
  */
-#ifndef RF_NET_SOURCE_ETCD_CLIENT_H
-#define RF_NET_SOURCE_ETCD_CLIENT_H
+#pragma once
 
 #include <poll.h>
 #include <stdint.h>
@@ -125,5 +124,3 @@ static inline struct rf_slice rf_etcd_slice(ProtobufCBinaryData bytes)
 {
     return rf_slice(bytes.data, bytes.len);
 }
-
-#endif

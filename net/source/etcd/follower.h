@@ -8,8 +8,7 @@
  *
  * Threads: the thread that runs the etcd client.
  */
-#ifndef RF_NET_SOURCE_ETCD_FOLLOWER_H
-#define RF_NET_SOURCE_ETCD_FOLLOWER_H
+#pragma once
 
 #include "core/base/random.h"
 #include "net/source/etcd/client.h"
@@ -89,5 +88,3 @@ static inline bool rf_etcd_follower_is_watching(const struct rf_etcd_follower *f
 {
     return follower->watch != NULL && follower->awaited_put == 0;
 }
-
-#endif

@@ -4,8 +4,7 @@
  *
  * In each format a key is PREFIX/SERVICE/INSTANCE. tests/vectors/etcd has recorded examples.
  */
-#ifndef RF_NET_SOURCE_ETCD_FORMATS_H
-#define RF_NET_SOURCE_ETCD_FORMATS_H
+#pragma once
 
 #include "net/source/etcd/layout.h"
 
@@ -29,5 +28,3 @@ RF_NODISCARD int rf_etcd_import_parse_key(const struct rf_etcd_import *import, s
 RF_NODISCARD int rf_etcd_import_parse_value(const struct rf_etcd_import *import, const char *id,
                                             struct rf_slice text, union rf_etcd_value **ret_value,
                                             size_t *ret_size, struct rf_error *err);
-
-#endif

@@ -3,8 +3,7 @@
  * frames.h - a queue of gRPC messages. Each message is preceded by a flag byte and its 32-bit
  * length. A zeroed queue is empty.
  */
-#ifndef RF_NET_SOURCE_ETCD_FRAMES_H
-#define RF_NET_SOURCE_ETCD_FRAMES_H
+#pragma once
 
 #include <protobuf-c/protobuf-c.h>
 
@@ -34,5 +33,3 @@ RF_NODISCARD int rf_etcd_frames_next(struct rf_etcd_frames *frames,
 
 /* Frees the buffer. The queue is then empty, and can be used again. */
 void rf_etcd_frames_free(struct rf_etcd_frames *frames);
-
-#endif

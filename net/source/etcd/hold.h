@@ -6,8 +6,7 @@
  *
  * This module does no I/O and reads no clock. Threads: one at a time.
  */
-#ifndef RF_NET_SOURCE_ETCD_HOLD_H
-#define RF_NET_SOURCE_ETCD_HOLD_H
+#pragma once
 
 #include "core/base/clock.h"
 #include "net/source/etcd/store.h"
@@ -94,5 +93,3 @@ static inline const struct rf_etcd_kept *rf_etcd_hold_find(const struct rf_etcd_
 {
     return rf_tree_find(hold->kept, rf_slice_text(id), NULL);
 }
-
-#endif

@@ -9,8 +9,7 @@
  * has an instance number. One is listed as the member (core/lease/rules.h). The greatest of the
  * others is the "standby", and further ones are not stored.
  */
-#ifndef RF_NET_SOURCE_ETCD_LAYOUT_H
-#define RF_NET_SOURCE_ETCD_LAYOUT_H
+#pragma once
 
 #include <jansson.h>
 
@@ -205,5 +204,3 @@ RF_NODISCARD int rf_etcd_json_load(struct rf_slice text, json_t **ret_root, stru
 
 /* Looks up a field as Go's JSON decoder does: case is ignored, and the last match wins. */
 json_t *rf_etcd_json_get(json_t *object, const char *name);
-
-#endif

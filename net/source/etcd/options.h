@@ -2,8 +2,7 @@
  *
  * options.h - the options -etcd, -etcd-* and -lease-store.
  */
-#ifndef RF_NET_SOURCE_ETCD_OPTIONS_H
-#define RF_NET_SOURCE_ETCD_OPTIONS_H
+#pragma once
 
 #include <stddef.h>
 
@@ -54,5 +53,3 @@ const struct rf_etcd_import *rf_etcd_options_find_import(const struct rf_etcd_op
 const char *rf_etcd_options_remedy(const struct rf_etcd_options *options, int code);
 
 void rf_etcd_options_fini(struct rf_etcd_options *options);
-
-#endif

@@ -9,8 +9,7 @@
  *
  * Threads: the thread that runs the etcd client.
  */
-#ifndef RF_NET_SOURCE_ETCD_QUOTA_H
-#define RF_NET_SOURCE_ETCD_QUOTA_H
+#pragma once
 
 #include "net/source/etcd/client.h"
 
@@ -31,5 +30,3 @@ bool rf_etcd_quota_is_full(const struct rf_etcd_quota *quota);
 
 /* Starts a probe if one is due. Returns the time by which this function must be called again. */
 uint64_t rf_etcd_quota_run(struct rf_etcd_quota *quota, uint64_t now_ns);
-
-#endif

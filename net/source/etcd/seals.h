@@ -13,8 +13,7 @@
  * hold.
  * Threads: one at a time.
  */
-#ifndef RF_NET_SOURCE_ETCD_SEALS_H
-#define RF_NET_SOURCE_ETCD_SEALS_H
+#pragma once
 
 #include "net/source/etcd/hold.h"
 
@@ -120,5 +119,3 @@ bool rf_etcd_seals_is_settled(const struct rf_etcd_seals *seals);
  * rf_etcd_seals_update must already have been called for that revision. */
 bool rf_etcd_seals_is_published(const struct rf_etcd_seals *seals, const char *group,
                                 int64_t revision);
-
-#endif

@@ -8,8 +8,7 @@
  *
  * Threads: the etcd thread.
  */
-#ifndef RF_NET_SOURCE_ETCD_SILENCE_H
-#define RF_NET_SOURCE_ETCD_SILENCE_H
+#pragma once
 
 #include "core/lease/rules.h"
 #include "net/source/etcd/client.h"
@@ -43,5 +42,3 @@ struct rf_etcd_silence_detector {
 /* Starts the calls that are due, and passes results to rf_etcd_hold_judge. Call it after
  * rf_etcd_seals_run. Returns the time by which this function must be called again. */
 uint64_t rf_etcd_silence_detector_run(struct rf_etcd_silence_detector *detector, uint64_t now_ns);
-
-#endif

@@ -9,8 +9,7 @@
  *
  * Threads: one at a time.
  */
-#ifndef RF_NET_SOURCE_ETCD_STORE_H
-#define RF_NET_SOURCE_ETCD_STORE_H
+#pragma once
 
 #include <etcd.pb-c.h>
 
@@ -188,5 +187,3 @@ const struct rf_etcd_entry *rf_etcd_store_find(const struct rf_etcd_store *store
 /* Returns the revision of the last list or event, or 0 before the first list. The revision can
  * decrease if etcd is restored from a backup. */
 int64_t rf_etcd_store_revision(const struct rf_etcd_store *store);
-
-#endif

@@ -3,8 +3,7 @@
  * view.h - what the etcd thread offers to the code that writes leases, marks and check
  * results.
  */
-#ifndef RF_NET_SOURCE_ETCD_VIEW_H
-#define RF_NET_SOURCE_ETCD_VIEW_H
+#pragma once
 
 #include "net/source/etcd/hold.h"
 #include "net/source/etcd/store.h"
@@ -35,5 +34,3 @@ struct rf_etcd_view {
     /* Returns NULL if the group is unknown. */
     const struct rf_etcd_hold *(*find_hold)(struct rf_etcd_source *source, const char *group);
 };
-
-#endif

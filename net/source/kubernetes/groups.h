@@ -9,8 +9,7 @@
  * Apart from that hold, a group depends only on the current objects, so all registries agree.
  * The exception is a group in which no pod serves: see was_ready and exit_of in groups.c.
  */
-#ifndef RF_NET_SOURCE_KUBERNETES_GROUPS_H
-#define RF_NET_SOURCE_KUBERNETES_GROUPS_H
+#pragma once
 
 #include "core/base/map.h"
 #include "net/source/kubernetes/slice.h"
@@ -62,5 +61,3 @@ uint64_t rf_kubernetes_groups_expire(struct rf_kubernetes_groups *groups, uint64
  */
 RF_NODISCARD int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups, uint64_t now_ns,
                                             struct rf_error *err);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * options.h - the options of the Kubernetes source, and the files that they name.
  */
-#ifndef RF_NET_SOURCE_KUBERNETES_OPTIONS_H
-#define RF_NET_SOURCE_KUBERNETES_OPTIONS_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -48,5 +47,3 @@ RF_NODISCARD int rf_kubernetes_options_check(const struct rf_kubernetes_options 
  */
 RF_NODISCARD int rf_kubernetes_read_token(const struct rf_kubernetes_options *options,
                                           struct rf_slice *ret_token, struct rf_error *err);
-
-#endif

@@ -10,8 +10,7 @@
  * A silent watch may be idle or dead, and bookmarks come only while something changes. So the
  * freshness is measured on a further channel, by a list of one item that has to reach etcd.
  */
-#ifndef RF_NET_SOURCE_KUBERNETES_REFLECTOR_H
-#define RF_NET_SOURCE_KUBERNETES_REFLECTOR_H
+#pragma once
 
 #include "net/source/kubernetes/slice.h"
 
@@ -72,5 +71,3 @@ void rf_reflector_end(struct rf_reflector *reflector, enum rf_reflector_channel 
 uint64_t rf_reflector_tick(struct rf_reflector *reflector, uint64_t now_ns);
 
 struct rf_reflector_status rf_reflector_status(const struct rf_reflector *reflector);
-
-#endif

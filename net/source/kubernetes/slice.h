@@ -3,8 +3,7 @@
  * slice.h - an EndpointSlice of discovery.k8s.io/v1, reduced to the members that it contributes.
  * A Service is kept in the same form, as a slice without endpoints.
  */
-#ifndef RF_NET_SOURCE_KUBERNETES_SLICE_H
-#define RF_NET_SOURCE_KUBERNETES_SLICE_H
+#pragma once
 
 #include <jansson.h>
 
@@ -124,5 +123,3 @@ uint64_t rf_kubernetes_version(const json_t *object);
 
 /* Whether `name` is valid for a namespace: an RFC 1123 label. */
 bool rf_kubernetes_is_namespace(const char *name);
-
-#endif

@@ -15,8 +15,7 @@
  * Threads: one calls rf_ring_snapshot_add, and one the other functions. The log file's own thread
  * does the encoding.
  */
-#ifndef RF_NET_SOURCE_LEASE_SNAPSHOT_H
-#define RF_NET_SOURCE_LEASE_SNAPSHOT_H
+#pragma once
 
 #include "core/catalog/diff.h"
 #include "core/lease/leases.h"
@@ -73,5 +72,3 @@ void rf_ring_snapshot_save(struct rf_ring_snapshot *snapshot);
  * rf_ring_snapshot_save was never called. Waits at most two seconds for the disk. A second call
  * does nothing. */
 void rf_ring_snapshot_close(struct rf_ring_snapshot *snapshot);
-
-#endif

@@ -9,8 +9,7 @@
  * it is "stale". Answers about gossip members need the cluster state too, so every registry runs
  * this source, even without -allow-leases. docs/internals/leases.md has the design.
  */
-#ifndef RF_NET_SOURCE_LEASE_SOURCE_H
-#define RF_NET_SOURCE_LEASE_SOURCE_H
+#pragma once
 
 #include "core/sync/publish.h"
 #include "net/lease/checks.h"
@@ -103,5 +102,3 @@ void rf_lease_source_stop(struct rf_lease_source *source);
 
 /* Call it after rf_lease_source_stop, and after the server and gossip are freed. Accepts NULL. */
 void rf_lease_source_free(struct rf_lease_source *source);
-
-#endif

@@ -11,8 +11,7 @@
  * registry is compared with the processes that run (processes.c). A violation aborts through
  * RF_ASSERT; rf_sim_init prints the seed.
  */
-#ifndef RF_TESTS_SIM_CLUSTER_CLUSTER_H
-#define RF_TESTS_SIM_CLUSTER_CLUSTER_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -281,5 +280,3 @@ uint64_t rf_sim_sum(const struct rf_sim *sim, size_t stats_offset);
 /* Number and usable size of live allocations, in programs linked with rf_sim. */
 int64_t rf_sim_blocks_held(void);
 int64_t rf_sim_bytes_held(void);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * private.h - what the files of the simulator share.
  */
-#ifndef RF_TESTS_SIM_CLUSTER_PRIVATE_H
-#define RF_TESTS_SIM_CLUSTER_PRIVATE_H
+#pragma once
 
 #include "gossip/serf/private.h"
 #include "gossip/swim/private.h"
@@ -93,5 +92,3 @@ static inline bool rf_sim_happens(struct rf_sim *sim, uint32_t ppm)
 }
 
 void rf_sim_trace(struct rf_sim *sim, uint64_t word);
-
-#endif

@@ -2,12 +2,9 @@
  *
  * calls.h - makes the recorded calls, through the same functions as the real host.
  */
-#ifndef RF_TESTS_SIM_HANDOVER_CALLS_H
-#define RF_TESTS_SIM_HANDOVER_CALLS_H
+#pragma once
 
 #include "tests/sim/handover/host.h"
 
 /* Reads the name and the arguments of a call, makes the call, and adds to the host's results. */
 void make_call(struct host *host, struct reader *in);
-
-#endif

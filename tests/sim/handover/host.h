@@ -3,8 +3,7 @@
  * host.h - the host of a replayed member. It answers the machine's questions from the recording,
  * and writes the machine's effects in the format of the recording.
  */
-#ifndef RF_TESTS_SIM_HANDOVER_HOST_H
-#define RF_TESTS_SIM_HANDOVER_HOST_H
+#pragma once
 
 #include "client/c/member/exclusive/rules/machine.h"
 #include "tests/sim/handover/words.h"
@@ -69,5 +68,3 @@ void host_end_call(struct host *host);
 
 /* Takes ownership of a view, and frees what only the previous view has used. */
 void host_set_view(struct host *host, const struct rf_group_view *view);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * ring.h - a recorded ring, in the form that the rules take.
  */
-#ifndef RF_TESTS_SIM_HANDOVER_RING_H
-#define RF_TESTS_SIM_HANDOVER_RING_H
+#pragma once
 
 #include "tests/sim/handover/words.h"
 
@@ -12,5 +11,3 @@ struct rf_ownership *read_ring(struct reader *in, struct rf_ownership *previous)
 
 /* NULL is allowed. */
 void free_ring(struct rf_ownership *ownership);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * words.h - reads and writes the values in the lines of a recording. A space precedes each word.
  */
-#ifndef RF_TESTS_SIM_HANDOVER_WORDS_H
-#define RF_TESTS_SIM_HANDOVER_WORDS_H
+#pragma once
 
 #include "client/c/member/exclusive/codec/envelope.h"
 #include "core/base/error.h"
@@ -40,5 +39,3 @@ void write_number(struct writer *out, uint64_t number);
 void write_set(struct writer *out, const struct rf_set *set);
 void write_keys(struct writer *out, struct rf_keys keys);
 void write_envelope(struct writer *out, const struct rf_handover_envelope *envelope);
-
-#endif

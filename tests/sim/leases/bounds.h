@@ -7,8 +7,7 @@
  * HOLDING limits instead. And a registry without a majority stays stale for a leased group unless
  * at least half of the members that have written to it keep renewing there.
  */
-#ifndef RF_TESTS_SIM_LEASES_BOUNDS_H
-#define RF_TESTS_SIM_LEASES_BOUNDS_H
+#pragma once
 
 #include "tests/sim/leases/world.h"
 
@@ -48,5 +47,3 @@ void oracle_check(struct oracle *oracle, struct world *world);
 void oracle_check_verdict(struct world *world, int slot, int member);
 
 extern int verdicts_count; /* in all runs */
-
-#endif

@@ -23,8 +23,7 @@
  *
  * The world checks the bounds of docs/internals/leases.md at every step.
  */
-#ifndef RF_TESTS_SIM_LEASES_WORLD_H
-#define RF_TESTS_SIM_LEASES_WORLD_H
+#pragma once
 
 #include "core/lease/hosts.h"
 
@@ -161,5 +160,3 @@ static inline bool world_is_warming(const struct world *world, const char *addr)
     }
     return false;
 }
-
-#endif

@@ -5,8 +5,7 @@
  * A scenario is a function in its own file in this directory, and a line in scenarios.c. It runs
  * one simulation per seed, and adds figures and their targets to run->report.
  */
-#ifndef RF_TESTS_SIM_SCENARIO_SCENARIO_H
-#define RF_TESTS_SIM_SCENARIO_SCENARIO_H
+#pragma once
 
 #include "tests/sim/cluster/cluster.h"
 #include "tests/sim/report.h"
@@ -75,5 +74,3 @@ void rf_run_formed(struct rf_sim *sim, size_t count);
 /* Ends all faults and pauses, and runs until all views are equal. Returns the time in seconds, or
  * INFINITY after `limit_ns`. Finishes with a checkpoint. */
 double rf_run_heal(struct rf_sim *sim, uint64_t limit_ns);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * scenarios.h - the functions of scenarios.c's list.
  */
-#ifndef RF_TESTS_SIM_SCENARIO_SCENARIOS_H
-#define RF_TESTS_SIM_SCENARIO_SCENARIOS_H
+#pragma once
 
 #include "tests/sim/scenario/scenario.h"
 
@@ -28,5 +27,3 @@ void rf_scenario_lossy_few(struct rf_run *run);
 void rf_scenario_lifeguard(struct rf_run *run);
 void rf_scenario_stopped(struct rf_run *run);
 void rf_scenario_slow16(struct rf_run *run);
-
-#endif

@@ -3,8 +3,7 @@
  * fake_gossip.h - gossip/gossip.h's events from a test instead of a network: linked in place of the
  * driver.
  */
-#ifndef RF_TESTS_SYSTEM_PROGRAMS_FAKE_GOSSIP_H
-#define RF_TESTS_SYSTEM_PROGRAMS_FAKE_GOSSIP_H
+#pragma once
 
 #include "gossip/gossip.h"
 
@@ -27,5 +26,3 @@ void fake_gossip_push_bare(struct rf_gossip *gossip, enum rf_gossip_event_kind k
 
 /* How often the list was asked for, which is not to be had. */
 unsigned fake_gossip_lists_asked(struct rf_gossip *gossip);
-
-#endif

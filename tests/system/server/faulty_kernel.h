@@ -9,8 +9,7 @@
  * the same user data (IORING_NOP_INJECT_RESULT, Linux 6.10); and what is armed for life ends by
  * being cancelled. With epoll the system call is left out. Short sends are sends of less.
  */
-#ifndef RF_TESTS_SYSTEM_SERVER_FAULTY_KERNEL_H
-#define RF_TESTS_SYSTEM_SERVER_FAULTY_KERNEL_H
+#pragma once
 
 #include <errno.h>
 #include <liburing.h>
@@ -341,5 +340,3 @@ void *__wrap_calloc(size_t count, size_t size)
 {
     return fault_is_now(FAULT_ALLOCATE) ? NULL : __real_calloc(count, size);
 }
-
-#endif

@@ -2,8 +2,7 @@
  *
  * keyring_api.h - the keyring operations of the admin API.
  */
-#ifndef RF_TOOLS_REGFAST_ADMIN_KEYRING_API_H
-#define RF_TOOLS_REGFAST_ADMIN_KEYRING_API_H
+#pragma once
 
 #include "tools/regfast/program.h"
 
@@ -14,5 +13,3 @@
  */
 int rf_cli_keyring_ask(const struct cli_options *options, const char *operation, const char *key,
                        json_t **ret_result);
-
-#endif

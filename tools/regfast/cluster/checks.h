@@ -3,8 +3,7 @@
  * checks.h - the checks of doctor. Their thresholds are those of the alert rules in
  * tools/packaging/monitoring/alerts.yml.
  */
-#ifndef RF_TOOLS_REGFAST_CLUSTER_CHECKS_H
-#define RF_TOOLS_REGFAST_CLUSTER_CHECKS_H
+#pragma once
 
 #include "tools/regfast/cluster/findings.h"
 
@@ -51,5 +50,3 @@ bool rf_cli_all_agree(const struct cli_cluster *cluster);
 
 /* Prints the tables of -agreement, or their JSON. Returns an exit code, as cli_run does. */
 int rf_cli_report_agreement(const struct cli_cluster *cluster);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * findings.h - the problems that doctor has found: their order, their persistence and their output.
  */
-#ifndef RF_TOOLS_REGFAST_CLUSTER_FINDINGS_H
-#define RF_TOOLS_REGFAST_CLUSTER_FINDINGS_H
+#pragma once
 
 #include "tools/regfast/cluster/registries.h"
 #include "tools/regfast/print/sentence.h"
@@ -123,5 +122,3 @@ int rf_cli_findings_print_json(const struct cli_findings *findings,
                                const struct cli_cluster *cluster);
 
 void rf_cli_findings_clear(struct cli_findings *findings);
-
-#endif

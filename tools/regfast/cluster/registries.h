@@ -5,8 +5,7 @@
  * The most common catalog digest is the reference; in a tie, the first in the list wins. Where a
  * digest differs, the group digests locate the difference.
  */
-#ifndef RF_TOOLS_REGFAST_CLUSTER_REGISTRIES_H
-#define RF_TOOLS_REGFAST_CLUSTER_REGISTRIES_H
+#pragma once
 
 #include "core/encoding/address.h"
 #include "tools/regfast/program.h"
@@ -102,5 +101,3 @@ typedef void cli_on_difference(void *context, const struct cli_registry *registr
  */
 void rf_cli_cluster_each_difference(const struct cli_cluster *cluster, cli_on_difference *visit,
                                     void *context);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * time.h - a point in the past, as an operator writes it.
  */
-#ifndef RF_TOOLS_REGFAST_HISTORY_TIME_H
-#define RF_TOOLS_REGFAST_HISTORY_TIME_H
+#pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -14,5 +13,3 @@
  * zone it is local time. Times are in milliseconds since the Unix epoch.
  */
 bool rf_cli_parse_time(const char *text, uint64_t now_ms, uint64_t *ret_ms);
-
-#endif

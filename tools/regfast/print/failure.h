@@ -2,8 +2,7 @@
  *
  * failure.h - error messages with a remedy for failed queries.
  */
-#ifndef RF_TOOLS_REGFAST_PRINT_FAILURE_H
-#define RF_TOOLS_REGFAST_PRINT_FAILURE_H
+#pragma once
 
 #include "tools/regfast/program.h"
 
@@ -14,5 +13,3 @@
  */
 int rf_cli_fail_call(const struct cli_options *options, const char *group, int code,
                      const char *error);
-
-#endif

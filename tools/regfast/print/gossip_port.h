@@ -2,8 +2,7 @@
  *
  * gossip_port.h - identifies what listens at an address that did not answer as a registry.
  */
-#ifndef RF_TOOLS_REGFAST_PRINT_GOSSIP_PORT_H
-#define RF_TOOLS_REGFAST_PRINT_GOSSIP_PORT_H
+#pragma once
 
 #include "core/encoding/address.h"
 
@@ -15,5 +14,3 @@ enum cli_listener {
 
 /* Takes at most 300 ms, plus name resolution. */
 enum cli_listener rf_cli_find_listener(const struct rf_host_port *host_port);
-
-#endif

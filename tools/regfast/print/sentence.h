@@ -2,8 +2,7 @@
  *
  * sentence.h - builds the messages and the commands that regfast suggests.
  */
-#ifndef RF_TOOLS_REGFAST_PRINT_SENTENCE_H
-#define RF_TOOLS_REGFAST_PRINT_SENTENCE_H
+#pragma once
 
 #include "core/base/error.h"
 
@@ -16,5 +15,3 @@ const char *rf_cli_text(char text[CLI_TEXT_SIZE], const char *format, ...) RF_PR
 /* A name as one word for a shell, in such a buffer. Names come from untrusted peers. */
 #define CLI_WORD(name) rf_cli_shell_word((char[CLI_TEXT_SIZE]){""}, (name))
 const char *rf_cli_shell_word(char word[CLI_TEXT_SIZE], const char *name);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * api.h - the client of a registry's HTTP API, for what the binary protocol does not carry.
  */
-#ifndef RF_TOOLS_REGFAST_QUERY_API_H
-#define RF_TOOLS_REGFAST_QUERY_API_H
+#pragma once
 
 #include "core/encoding/address.h"
 #include "core/value/member.h"
@@ -48,5 +47,3 @@ RF_NODISCARD int rf_cli_api_send(const struct cli_options *options, const char *
 
 /* Percent-encodes a group or id. Returns an exit code, after printing an error about `what`. */
 int rf_cli_escape(const char *what, const char *name, char ret_text[CLI_ESCAPED_SIZE]);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * handover.h - what a member's metadata tells an operator about its exclusive handover.
  */
-#ifndef RF_TOOLS_REGFAST_QUERY_HANDOVER_H
-#define RF_TOOLS_REGFAST_QUERY_HANDOVER_H
+#pragma once
 
 #include "tools/regfast/program.h"
 
@@ -19,5 +18,3 @@ const struct regfast_member *rf_cli_find_handover_problem(const struct regfast_m
 
 /* Prints one line about that member on standard error, if there is one. */
 void rf_cli_warn_of_handover(const char *group, const struct regfast_member_list *list);
-
-#endif

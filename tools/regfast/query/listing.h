@@ -2,8 +2,7 @@
  *
  * listing.h - which members of a group a command prints, and in what order.
  */
-#ifndef RF_TOOLS_REGFAST_QUERY_LISTING_H
-#define RF_TOOLS_REGFAST_QUERY_LISTING_H
+#pragma once
 
 #include "tools/regfast/program.h"
 
@@ -55,5 +54,3 @@ json_t *rf_cli_json_omitted(const struct cli_listing *listing);
 
 /* Says on standard error what was omitted, if anything. A terminal also learns that none match. */
 void rf_cli_print_omitted(const struct cli_counts *counts);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * load.h - what a member list tells an operator about load and rebalancing.
  */
-#ifndef RF_TOOLS_REGFAST_QUERY_LOAD_H
-#define RF_TOOLS_REGFAST_QUERY_LOAD_H
+#pragma once
 
 #include "tools/common/table.h"
 #include "tools/regfast/program.h"
@@ -33,5 +32,3 @@ void rf_cli_add_load(struct rf_table *table, const struct regfast_member *member
 /* The load and the state of rebalancing of each running member. */
 void rf_cli_print_rebalancing(const struct regfast_member_list *list, bool is_off);
 json_t *rf_cli_json_rebalancing(const struct regfast_member_list *list, bool is_off);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * group.h - builds a group's ring locally, from the member list of a registry.
  */
-#ifndef RF_TOOLS_REGFAST_RING_GROUP_H
-#define RF_TOOLS_REGFAST_RING_GROUP_H
+#pragma once
 
 #include "core/catalog/weighted.h"
 #include "tools/regfast/program.h"
@@ -58,5 +57,3 @@ const struct regfast_member *rf_cli_ring_find(const struct cli_ring *ring, const
  */
 double rf_cli_share(unsigned __int128 positions);
 json_t *rf_cli_json_positions(unsigned __int128 positions);
-
-#endif

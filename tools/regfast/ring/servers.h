@@ -2,8 +2,7 @@
  *
  * servers.h - builds a ring from the value of -servers, for match and import.
  */
-#ifndef RF_TOOLS_REGFAST_RING_SERVERS_H
-#define RF_TOOLS_REGFAST_RING_SERVERS_H
+#pragma once
 
 #include "core/catalog/weighted.h"
 #include "core/value/member.h"
@@ -53,5 +52,3 @@ size_t rf_cli_servers_find(const struct cli_servers *servers, const char *id);
 
 /* The id of the server that owns a key of `size` bytes. Lifetime: that of `servers`. */
 const char *rf_cli_servers_owner(const struct cli_servers *servers, const void *key, size_t size);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * Chromium refuses Ed25519 in certificates, and RSA-2048 triples the cost of a handshake.
  */
-#ifndef RF_TOOLS_REGFAST_SECURE_CERTIFICATE_H
-#define RF_TOOLS_REGFAST_SECURE_CERTIFICATE_H
+#pragma once
 
 #include <openssl/x509v3.h>
 #include <stdbool.h>
@@ -44,5 +43,3 @@ RF_NODISCARD int rf_certificate_create_ca(struct rf_credential *ca, struct rf_er
 RF_NODISCARD int rf_certificate_issue(const struct rf_credential *ca, GENERAL_NAMES *names,
                                       unsigned days, struct rf_credential *server,
                                       struct rf_error *err);
-
-#endif

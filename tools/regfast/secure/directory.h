@@ -3,8 +3,7 @@
  * directory.h - the files of `regfast secure`. A name is relative to the directory, and each error
  * message has the file's path.
  */
-#ifndef RF_TOOLS_REGFAST_SECURE_DIRECTORY_H
-#define RF_TOOLS_REGFAST_SECURE_DIRECTORY_H
+#pragma once
 
 #include <limits.h>
 #include <sys/types.h>
@@ -45,5 +44,3 @@ RF_NODISCARD int rf_directory_read_pem(const char *dir, const char *key_name,
 RF_NODISCARD int rf_directory_write_pem(const char *dir, const char *name, mode_t mode,
                                         const EVP_PKEY *key, const X509 *certificate,
                                         struct rf_error *err);
-
-#endif

@@ -3,8 +3,7 @@
  * checker.h - runs the health check of -check: a network check (net/outbound/check) or a shell
  * command.
  */
-#ifndef RF_TOOLS_REGFAST_SERVICE_CHECKER_H
-#define RF_TOOLS_REGFAST_SERVICE_CHECKER_H
+#pragma once
 
 #include "net/outbound/check/check.h"
 #include "tools/regfast/program.h"
@@ -49,5 +48,3 @@ struct pollfd rf_cli_checker_pollfd(const struct cli_checker *checker);
 
 /* Advances the check without blocking. */
 void rf_cli_checker_step(struct cli_checker *checker, uint64_t now_ns);
-
-#endif

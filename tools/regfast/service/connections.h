@@ -2,8 +2,7 @@
  *
  * connections.h - the TCP connections of a service in this network namespace, from sock_diag(7).
  */
-#ifndef RF_TOOLS_REGFAST_SERVICE_CONNECTIONS_H
-#define RF_TOOLS_REGFAST_SERVICE_CONNECTIONS_H
+#pragma once
 
 #include "tools/regfast/service/port.h"
 
@@ -18,5 +17,3 @@ RF_NODISCARD int rf_cli_connections_check(const struct cli_port *port, struct rf
  * not. Errors: any, the kernel does not list sockets.
  */
 RF_NODISCARD int rf_cli_connections_exist(const struct cli_port *port, struct rf_error *err);
-
-#endif

@@ -4,8 +4,7 @@
  *
  * Output is asynchronous, so a blocked reader cannot delay the handling of signals.
  */
-#ifndef RF_TOOLS_REGFAST_SERVICE_CONSOLE_H
-#define RF_TOOLS_REGFAST_SERVICE_CONSOLE_H
+#pragma once
 
 #include <poll.h>
 #include <signal.h>
@@ -58,5 +57,3 @@ struct cli_reminder {
 
 /* Whether a message is due. The first call starts the timer. */
 bool rf_cli_reminder_is_due(struct cli_reminder *reminder, uint64_t now_ns);
-
-#endif

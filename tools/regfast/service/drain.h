@@ -2,8 +2,7 @@
  *
  * drain.h - decides when a drain ends: after -drain, or once the service has been idle for -idle.
  */
-#ifndef RF_TOOLS_REGFAST_SERVICE_DRAIN_H
-#define RF_TOOLS_REGFAST_SERVICE_DRAIN_H
+#pragma once
 
 #include "tools/regfast/service/member.h"
 #include "tools/regfast/service/port.h"
@@ -28,5 +27,3 @@ struct cli_drain rf_cli_drain_start(const struct cli_member *member, const struc
 
 /* Returns whether the drain continues. If it does not, the reason has been logged. */
 bool rf_cli_drain_step(struct cli_drain *drain);
-
-#endif

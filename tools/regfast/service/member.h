@@ -5,8 +5,7 @@
  * The member joins after its first passed check, or as unhealthy after `fall` failed ones. It logs
  * the join, the reason for a slow join, and each change of health.
  */
-#ifndef RF_TOOLS_REGFAST_SERVICE_MEMBER_H
-#define RF_TOOLS_REGFAST_SERVICE_MEMBER_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -36,5 +35,3 @@ struct cli_member {
 
 /* Advances the check and the registration. Errors: those of libregfast; they are final. */
 RF_NODISCARD int rf_cli_member_step(struct cli_member *member, char error[REGFAST_ERROR_SIZE]);
-
-#endif

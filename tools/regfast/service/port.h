@@ -2,8 +2,7 @@
  *
  * port.h - the addresses at which a service is checked.
  */
-#ifndef RF_TOOLS_REGFAST_SERVICE_PORT_H
-#define RF_TOOLS_REGFAST_SERVICE_PORT_H
+#pragma once
 
 #include "net/outbound/check/check.h"
 
@@ -35,5 +34,3 @@ const struct rf_address *rf_cli_port_probe(const struct cli_port *port);
 
 /* Whether all addresses refuse. A busy server, whose accept queue is full, is silent instead. */
 bool rf_cli_port_is_closed(const struct cli_port *port);
-
-#endif

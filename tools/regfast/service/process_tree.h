@@ -7,8 +7,7 @@
  *
  * No call waits for the program. Threads: the main thread.
  */
-#ifndef RF_TOOLS_REGFAST_SERVICE_PROCESS_TREE_H
-#define RF_TOOLS_REGFAST_SERVICE_PROCESS_TREE_H
+#pragma once
 
 #include <poll.h>
 #include <stdbool.h>
@@ -57,5 +56,3 @@ void rf_cli_process_tree_signal_all(const struct cli_process_tree *tree, int sig
 
 /* Kills all processes, and marks them as exited without waiting. */
 void rf_cli_process_tree_abandon(struct cli_process_tree *tree);
-
-#endif

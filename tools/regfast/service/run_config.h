@@ -2,8 +2,7 @@
  *
  * run_config.h - the validated options of regfast run, with their defaults applied.
  */
-#ifndef RF_TOOLS_REGFAST_SERVICE_RUN_CONFIG_H
-#define RF_TOOLS_REGFAST_SERVICE_RUN_CONFIG_H
+#pragma once
 
 #include <limits.h>
 
@@ -29,5 +28,3 @@ RF_NODISCARD int rf_cli_run_config_init(struct cli_run_config *config,
  * Errors: -EHOSTUNREACH, unknown host.
  */
 RF_NODISCARD int rf_cli_run_config_find_port(struct cli_run_config *config, struct rf_error *err);
-
-#endif

@@ -6,8 +6,7 @@
  * process has exited. It survives a SIGKILL of regfast, and then kills them all. It receives
  * commands as signals, and reports through a pipe.
  */
-#ifndef RF_TOOLS_REGFAST_SERVICE_SUBREAPER_H
-#define RF_TOOLS_REGFAST_SERVICE_SUBREAPER_H
+#pragma once
 
 #include <signal.h>
 #include <stdbool.h>
@@ -31,5 +30,3 @@ struct cli_report {
  */
 _Noreturn void rf_cli_subreaper_run(char *const *argv, struct cli_systemd *systemd, pid_t parent,
                                     int report_fd);
-
-#endif

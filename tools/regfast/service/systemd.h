@@ -6,8 +6,7 @@
  * Notifications are relayed, because by default systemd accepts them only from the process that it
  * has started. MAINPID is left out: systemd must keep stopping the program through regfast.
  */
-#ifndef RF_TOOLS_REGFAST_SERVICE_SYSTEMD_H
-#define RF_TOOLS_REGFAST_SERVICE_SYSTEMD_H
+#pragma once
 
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -41,5 +40,3 @@ void rf_cli_systemd_pass_on(struct cli_systemd *systemd);
 
 /* Relays one pending notification of the program, if there is any. */
 void rf_cli_systemd_relay(const struct cli_systemd *systemd);
-
-#endif

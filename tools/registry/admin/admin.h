@@ -5,8 +5,7 @@
  * The server speaks HTTP on the socket and queues each request (net/api/admin). This thread
  * executes one request at a time. It may block on gossip for seconds, which a worker must not do.
  */
-#ifndef RF_TOOLS_REGISTRY_ADMIN_ADMIN_H
-#define RF_TOOLS_REGISTRY_ADMIN_ADMIN_H
+#pragma once
 
 #include "core/base/error.h"
 #include "core/base/log.h"
@@ -36,5 +35,3 @@ RF_NODISCARD int rf_admin_start(struct rf_admin *admin, struct rf_gossip *gossip
 /* Removes the socket and waits for the request in progress. Call it after the server is freed. NULL
  * is allowed. */
 void rf_admin_free(struct rf_admin *admin);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * execute.h - executes an admin request against gossip or the lease source.
  */
-#ifndef RF_TOOLS_REGISTRY_ADMIN_EXECUTE_H
-#define RF_TOOLS_REGISTRY_ADMIN_EXECUTE_H
+#pragma once
 
 #include "gossip/gossip.h"
 #include "net/service/write/write_queue.h"
@@ -17,5 +16,3 @@
 RF_NODISCARD int rf_admin_execute(struct rf_gossip *gossip, struct rf_lease_source *leases,
                                   const struct rf_admin_request *request, char **ret_response,
                                   struct rf_error *err);
-
-#endif

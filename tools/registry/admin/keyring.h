@@ -2,8 +2,7 @@
  *
  * keyring.h - the keyring operations of the admin API.
  */
-#ifndef RF_TOOLS_REGISTRY_ADMIN_KEYRING_H
-#define RF_TOOLS_REGISTRY_ADMIN_KEYRING_H
+#pragma once
 
 #include <jansson.h>
 
@@ -21,5 +20,3 @@
 RF_NODISCARD int rf_admin_keyring_execute(struct rf_gossip *gossip,
                                           const struct rf_admin_request *request,
                                           json_t **ret_result, struct rf_error *err);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * notify.h - the sd_notify(3) protocol, and the environment variables that systemd sets.
  */
-#ifndef RF_TOOLS_REGISTRY_SYSTEMD_NOTIFY_H
-#define RF_TOOLS_REGISTRY_SYSTEMD_NOTIFY_H
+#pragma once
 
 #include <stdint.h>
 
@@ -31,5 +30,3 @@ void rf_notify_send(const struct rf_notify *notify, int fd, const char *format, 
  * process.
  */
 uint64_t rf_notify_number(const char *name, const char *pid_name);
-
-#endif

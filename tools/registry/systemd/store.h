@@ -5,8 +5,7 @@
  * The sockets of one port share a name, such as "clients". They are stored as "clients-0",
  * "clients-1" and so on, because systemd does not preserve their order.
  */
-#ifndef RF_TOOLS_REGISTRY_SYSTEMD_STORE_H
-#define RF_TOOLS_REGISTRY_SYSTEMD_STORE_H
+#pragma once
 
 #include "tools/registry/systemd/notify.h"
 
@@ -32,5 +31,3 @@ void rf_store_take(const struct rf_notify *notify, const char *name, const char 
  */
 void rf_store_put(const struct rf_notify *notify, const struct rf_stored *stored, const int *fds,
                   unsigned count);
-
-#endif

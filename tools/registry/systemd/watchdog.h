@@ -3,8 +3,7 @@
  * watchdog.h - sends systemd's keep-alive ping, but only if every thread has made progress since
  * the last one. If a thread hangs, systemd restarts the registry.
  */
-#ifndef RF_TOOLS_REGISTRY_SYSTEMD_WATCHDOG_H
-#define RF_TOOLS_REGISTRY_SYSTEMD_WATCHDOG_H
+#pragma once
 
 #include "core/os/loop.h"
 #include "tools/registry/systemd/notify.h"
@@ -21,5 +20,3 @@ void rf_watchdog_init(struct rf_watchdog *watchdog, const struct rf_notify *noti
 /* Call about once a second. Logs a thread that has made no progress for half of the limit. */
 void rf_watchdog_tick(struct rf_watchdog *watchdog, const struct rf_loop_progress *threads,
                       size_t count);
-
-#endif

@@ -6,8 +6,7 @@
  * callbacks run on further threads, and without the lock of the state machine. The order of the
  * locks is: `calling`, the machine's, and then the runner's or the gate's.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_EXCLUSIVE_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_EXCLUSIVE_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -61,5 +60,3 @@ RF_NODISCARD int rf_exclusive_check_loss(const struct rf_exclusive *exclusive,
 
 /* Stops, and waits for the callback `send`. */
 void rf_exclusive_free(struct rf_exclusive *exclusive);
-
-#endif

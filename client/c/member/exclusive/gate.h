@@ -4,8 +4,7 @@
  *
  * It has a lock of its own, so that no request waits for a step of the rules, or for memory.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_GATE_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_GATE_H
+#pragma once
 
 #include <pthread.h>
 #include <semaphore.h>
@@ -68,5 +67,3 @@ void rf_gate_track(struct rf_gate *gate, const struct rf_set *keys);
 const struct rf_set *rf_gate_busy(struct rf_gate *gate, struct rf_heap *heap);
 const struct rf_set *rf_gate_awaited(struct rf_gate *gate, struct rf_heap *heap);
 const struct rf_set *rf_gate_take_used(struct rf_gate *gate, struct rf_heap *heap);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * keys.h - a set of keys as the application's callbacks get it.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_KEYS_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_KEYS_H
+#pragma once
 
 #include "client/c/member/exclusive/values/set.h"
 
@@ -16,5 +15,3 @@ struct regfast_keys {
 
 /* Waits for memory if necessary. Pass the result to regfast_keys_free. */
 struct regfast_keys *rf_keys_copy(struct rf_keys keys);
-
-#endif

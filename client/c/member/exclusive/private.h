@@ -2,8 +2,7 @@
  *
  * private.h - what the files around the machine share. See exclusive.h.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_PRIVATE_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_PRIVATE_H
+#pragma once
 
 #include <stdatomic.h>
 
@@ -128,5 +127,3 @@ void rf_exclusive_log_moves(struct rf_exclusive *exclusive, uint64_t now_ns);
 
 /* Ends the machine, unless it has ended. */
 void rf_exclusive_leave(struct rf_exclusive *exclusive);
-
-#endif

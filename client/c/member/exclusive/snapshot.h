@@ -2,8 +2,7 @@
  *
  * snapshot.h - a view of the replica, in the forms that the machine and the lifecycle take.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_SNAPSHOT_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_SNAPSHOT_H
+#pragma once
 
 #include "client/c/member/exclusive/values/view.h"
 #include "client/c/member/lifecycle/lifecycle.h"
@@ -22,5 +21,3 @@ void rf_group_snapshot_fill(struct rf_group_snapshot *snapshot, const struct rf_
 
 /* Releases everything but the record. */
 void rf_group_snapshot_clear(struct rf_group_snapshot *snapshot);
-
-#endif

@@ -9,8 +9,7 @@
  * One thread follows the copy and calls the application's `send`. It tells the lifecycle
  * how many transfers are missing.
  */
-#ifndef RF_CLIENT_C_MEMBER_HANDOVER_HANDOVER_H
-#define RF_CLIENT_C_MEMBER_HANDOVER_HANDOVER_H
+#pragma once
 
 #include <stdbool.h>
 
@@ -51,5 +50,3 @@ void rf_handover_stop(struct rf_handover *handover);
 
 /* Stops, and waits for the thread. */
 void rf_handover_free(struct rf_handover *handover);
-
-#endif

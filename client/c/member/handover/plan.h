@@ -2,8 +2,7 @@
  *
  * plan.h - the transfers in which one member takes part, derived from a view of its group.
  */
-#ifndef RF_CLIENT_C_MEMBER_HANDOVER_PLAN_H
-#define RF_CLIENT_C_MEMBER_HANDOVER_PLAN_H
+#pragma once
 
 #include "client/c/member/lifecycle/lifecycle.h"
 #include "client/c/replica/view.h"
@@ -39,5 +38,3 @@ struct rf_handover_plan {
 RF_NODISCARD int rf_handover_plan_make(const struct rf_view *view, const char *id,
                                        const struct rf_handover_plan *before, uint64_t deadline_ns,
                                        struct rf_handover_plan *ret_plan);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * attempt.h - a connection to one registry, with one lease request at a time. Nothing blocks.
  */
-#ifndef RF_CLIENT_C_MEMBER_LEASE_ATTEMPT_H
-#define RF_CLIENT_C_MEMBER_LEASE_ATTEMPT_H
+#pragma once
 
 #include "client/c/connection/link.h"
 #include "client/c/member/lifecycle/lifecycle.h"
@@ -77,5 +76,3 @@ RF_NODISCARD int rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt,
 RF_NODISCARD int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
                                           enum rf_wire_lease_result *ret_result,
                                           struct rf_error *err);
-
-#endif

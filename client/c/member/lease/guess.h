@@ -7,8 +7,7 @@
  * toward the cluster. The member advertises its guess unless its server listens only at
  * another address that the cluster can use.
  */
-#ifndef RF_CLIENT_C_MEMBER_LEASE_GUESS_H
-#define RF_CLIENT_C_MEMBER_LEASE_GUESS_H
+#pragma once
 
 #include "client/c/connection/registries.h"
 #include "core/os/server_address.h"
@@ -32,5 +31,3 @@ void rf_lease_guess_note(struct rf_lease_guess *guess, int fd);
 /* Returns whether `server` has changed, as rf_server_address_update does. */
 bool rf_lease_guess_update(struct rf_lease_guess *guess, const struct rf_registries *registries,
                            uint64_t now_ns);
-
-#endif

@@ -15,8 +15,7 @@
  *
  * Threads: any, but not concurrently with rf_lease_renewer_free.
  */
-#ifndef RF_CLIENT_C_MEMBER_LEASE_RENEWER_H
-#define RF_CLIENT_C_MEMBER_LEASE_RENEWER_H
+#pragma once
 
 #include "client/c/connection/credentials.h"
 #include "client/c/member/lifecycle/runner.h"
@@ -71,5 +70,3 @@ bool rf_lease_renewer_is_secured(struct rf_lease_renewer *renewer);
  * Errors: no registry has stored the DELETE: -ETIMEDOUT, -EHOSTUNREACH, a refusal. */
 RF_NODISCARD int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed,
                                         uint32_t timeout_ms);
-
-#endif

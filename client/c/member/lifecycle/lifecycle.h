@@ -19,8 +19,7 @@
  * weights. A "standby" is a process whose lease waits because another instance is listed with its
  * id. An "owner" is a member in the ring.
  */
-#ifndef RF_CLIENT_C_MEMBER_LIFECYCLE_LIFECYCLE_H
-#define RF_CLIENT_C_MEMBER_LIFECYCLE_LIFECYCLE_H
+#pragma once
 
 #include "core/value/disabled.h"
 #include "core/value/member.h"
@@ -302,5 +301,3 @@ bool rf_weights_equal(struct rf_weights a, struct rf_weights b);
 /* Returns the fallback for refused `weights`: a weight above the stored one or a default weight is
  * replaced by the stored one, and a next weight above 0 is withdrawn. */
 struct rf_weights rf_weights_fallback(struct rf_weights weights, struct rf_weights stored);
-
-#endif

@@ -6,8 +6,7 @@
  * that a timer or the transport asks for. No callback of the application runs under the lock, so
  * none can delay the fallback that keeps a lease alive. Threads: any, until rf_runner_free.
  */
-#ifndef RF_CLIENT_C_MEMBER_LIFECYCLE_RUNNER_H
-#define RF_CLIENT_C_MEMBER_LIFECYCLE_RUNNER_H
+#pragma once
 
 #include "client/c/member/lifecycle/lifecycle.h"
 #include "client/c/regfast.h"
@@ -64,5 +63,3 @@ RF_NODISCARD int rf_runner_set_health(struct rf_runner *runner, struct rf_own_he
 
 /* Hands over and drains. It returns early with an error if the weight 0 cannot be published. */
 RF_NODISCARD int rf_runner_leave(struct rf_runner *runner, uint32_t drain_ms);
-
-#endif

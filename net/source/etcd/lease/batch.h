@@ -7,8 +7,7 @@
  *
  * Threads: the etcd thread.
  */
-#ifndef RF_NET_SOURCE_ETCD_LEASE_BATCH_H
-#define RF_NET_SOURCE_ETCD_LEASE_BATCH_H
+#pragma once
 
 #include "core/base/list.h"
 #include "net/source/etcd/client.h"
@@ -48,5 +47,3 @@ uint64_t rf_etcd_batcher_run(struct rf_etcd_batcher *batcher, uint64_t now_ns);
 
 /* Drops all parts without a callback. Do not call rf_etcd_client_run afterwards. */
 void rf_etcd_batcher_fini(struct rf_etcd_batcher *batcher);
-
-#endif

@@ -3,8 +3,7 @@
  * commit.h - sends a plan to etcd, as one transaction. A "plan" lists the etcd keys of one member
  * that a write has read, and the changes to make to them (plan.h).
  */
-#ifndef RF_NET_SOURCE_ETCD_LEASE_COMMIT_H
-#define RF_NET_SOURCE_ETCD_LEASE_COMMIT_H
+#pragma once
 
 #include "net/source/etcd/lease/batch.h"
 #include "net/source/etcd/lease/plan.h"
@@ -16,5 +15,3 @@
 void rf_etcd_commit(const struct rf_etcd_view *view, const struct rf_etcd_plan *plan,
                     const int64_t granted[RF_ETCD_GRANTS_COUNT], struct rf_etcd_batcher *batcher,
                     uint64_t subject, rf_etcd_callback *callback, void *context);
-
-#endif

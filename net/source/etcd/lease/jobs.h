@@ -9,8 +9,7 @@
  *
  * Threads: the etcd thread, except for rf_etcd_job_new.
  */
-#ifndef RF_NET_SOURCE_ETCD_LEASE_JOBS_H
-#define RF_NET_SOURCE_ETCD_LEASE_JOBS_H
+#pragma once
 
 #include "core/base/hash_table.h"
 #include "core/base/log.h"
@@ -140,5 +139,3 @@ uint64_t rf_etcd_jobs_run(struct rf_etcd_jobs *jobs, const struct rf_etcd_view *
 
 /* Fails all jobs. Do not call rf_etcd_client_run afterwards, because its callbacks use the jobs. */
 void rf_etcd_jobs_fini(struct rf_etcd_jobs *jobs);
-
-#endif

@@ -5,8 +5,7 @@
  * The lease source passes its writes to this backend (net/lease/backend.h), which runs on
  * the etcd thread. docs/internals/etcd.md has the design.
  */
-#ifndef RF_NET_SOURCE_ETCD_LEASE_LEASES_H
-#define RF_NET_SOURCE_ETCD_LEASE_LEASES_H
+#pragma once
 
 #include "core/os/loop.h"
 #include "net/source/etcd/view.h"
@@ -41,5 +40,3 @@ void rf_etcd_leases_stop(struct rf_etcd_leases *self);
 
 /* Frees the backend. The lease source must be freed first. Accepts NULL. */
 void rf_etcd_leases_free(struct rf_etcd_leases *leases);
-
-#endif

@@ -10,8 +10,7 @@
  *
  * core/lease/rules.h has the rules and their terms, and layout.h has the keys.
  */
-#ifndef RF_NET_SOURCE_ETCD_LEASE_PLAN_H
-#define RF_NET_SOURCE_ETCD_LEASE_PLAN_H
+#pragma once
 
 #include "core/base/map.h"
 #include "net/source/etcd/store.h"
@@ -111,5 +110,3 @@ void rf_etcd_plan_mark(struct rf_etcd_plan *plan, const struct rf_lease_request 
  * writes the key with an empty value and a new etcd lease of `ttl_s` seconds, unless `ttl_s` is
  * 0. */
 void rf_etcd_plan_keep_alive(struct rf_etcd_plan *plan, enum rf_etcd_kind kind, uint32_t ttl_s);
-
-#endif

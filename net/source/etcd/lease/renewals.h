@@ -8,8 +8,7 @@
  *
  * Threads: the etcd thread.
  */
-#ifndef RF_NET_SOURCE_ETCD_LEASE_RENEWALS_H
-#define RF_NET_SOURCE_ETCD_LEASE_RENEWALS_H
+#pragma once
 
 #include "core/base/list.h"
 #include "net/source/etcd/client.h"
@@ -55,5 +54,3 @@ void rf_etcd_renewals_add(struct rf_etcd_renewals *renewals, struct rf_etcd_rene
 /* Fails all unanswered renewals if the stream has timed out. Returns the deadline for the next call
  * of this function. */
 uint64_t rf_etcd_renewals_run(struct rf_etcd_renewals *renewals, uint64_t now_ns);
-
-#endif

@@ -11,8 +11,7 @@
  * Threads: the caller must hold the lease source's lock. Functions that take the store run only on
  * the etcd thread.
  */
-#ifndef RF_NET_SOURCE_ETCD_LEASE_TABLE_H
-#define RF_NET_SOURCE_ETCD_LEASE_TABLE_H
+#pragma once
 
 #include "core/base/list.h"
 #include "core/lease/quota.h"
@@ -119,5 +118,3 @@ void rf_etcd_table_visit_checks(const struct rf_etcd_table *table, rf_leases_vis
                                 void *context);
 void rf_etcd_table_report(struct rf_etcd_table *table, const struct rf_lease *lease,
                           const struct rf_lease_check_result *result);
-
-#endif

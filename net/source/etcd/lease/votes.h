@@ -9,8 +9,7 @@
  * A healthy member is checked by one registry, chosen by rendezvous hashing. All registries check a
  * member if it has never passed, if it is unhealthy, or if any vote reports a failure.
  */
-#ifndef RF_NET_SOURCE_ETCD_LEASE_VOTES_H
-#define RF_NET_SOURCE_ETCD_LEASE_VOTES_H
+#pragma once
 
 #include "core/lease/leases.h"
 #include "net/source/etcd/lease/plan.h"
@@ -39,5 +38,3 @@ struct rf_etcd_assignment rf_etcd_assignment_of(const struct rf_etcd_store *stor
  * runs checks. */
 void rf_etcd_plan_vote(struct rf_etcd_plan *plan, const struct rf_lease *checked,
                        const char *registry, const struct rf_lease_check_result *own);
-
-#endif

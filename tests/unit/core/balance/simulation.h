@@ -3,8 +3,7 @@
  * simulation.h - a group whose members rebalance, with the real ring, meter and rounds, but without
  * a clock or a network. A round stands for 10 s.
  */
-#ifndef RF_TESTS_UNIT_CORE_BALANCE_SIMULATION_H
-#define RF_TESTS_UNIT_CORE_BALANCE_SIMULATION_H
+#pragma once
 
 #include <math.h>
 #include <setjmp.h>
@@ -216,5 +215,3 @@ static inline double run(size_t rounds_count)
     }
     return sim.moved;
 }
-
-#endif

@@ -3,8 +3,7 @@
  * frames.h - the authenticated frames of a message. Each MAC covers the one before, so no frame can
  * be moved.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_CODEC_FRAMES_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_CODEC_FRAMES_H
+#pragma once
 
 #include "core/base/slice.h"
 
@@ -52,5 +51,3 @@ int rf_frame_read(struct rf_frame_reader *reader, const char *const secrets[2],
 /* Returns a positive number of further bytes that certainly belong to the frame that is arriving.
  */
 size_t rf_frame_missing_size(const struct rf_frame_reader *reader);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * message.h - the messages between exclusive members: docs/reference/handover-messages.md.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_CODEC_MESSAGE_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_CODEC_MESSAGE_H
+#pragma once
 
 #include "client/c/member/exclusive/codec/envelope.h"
 #include "client/c/member/exclusive/codec/frames.h"
@@ -111,5 +110,3 @@ int rf_parser_next(struct rf_parser *parser, struct rf_slice *input);
 size_t rf_parser_unauthenticated_size(const struct rf_parser *parser);
 
 void rf_parser_fini(struct rf_parser *parser);
-
-#endif

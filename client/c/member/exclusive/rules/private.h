@@ -2,8 +2,7 @@
  *
  * private.h - what the files of the machine share. Each calls only the files that precede it here.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_PRIVATE_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_RULES_PRIVATE_H
+#pragma once
 
 #include <stdlib.h>
 #include <sys/param.h>
@@ -301,5 +300,3 @@ enum rf_reply rf_machine_handle_offer(struct rf_machine *machine, struct rf_hand
 void rf_machine_send_answers(struct rf_machine *machine);
 /* Ends the wait for keys whose senders no longer offer them. */
 void rf_machine_expire_expected_keys(struct rf_machine *machine);
-
-#endif

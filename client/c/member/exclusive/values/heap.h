@@ -10,8 +10,7 @@
  * whereas a wait is a pause of the member, which the rules allow at any point. So never allocate
  * here under a lock that requests or the lease need, or for a message that has no proof.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_HEAP_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_HEAP_H
+#pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -48,5 +47,3 @@ static inline void rf_heap_mark(const void *value)
 
 /* Frees the values that have not been marked since the last sweep. */
 void rf_heap_sweep(struct rf_heap *heap);
-
-#endif

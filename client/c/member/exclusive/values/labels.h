@@ -2,8 +2,7 @@
  *
  * labels.h - orders two members' entries for one key. Lists of labels are values like sets.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_LABELS_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_LABELS_H
+#pragma once
 
 #include "client/c/member/exclusive/values/set.h"
 
@@ -79,5 +78,3 @@ struct rf_overlap {
 
 bool rf_labels_next_overlap(const struct rf_labels *own, const struct rf_labels *other,
                             struct rf_overlap *overlap);
-
-#endif

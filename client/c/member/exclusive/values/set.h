@@ -4,8 +4,7 @@
  *
  * A result belongs to the heap of the operands, and may be one of them. See heap.h.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_SET_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_SET_H
+#pragma once
 
 #include "client/c/member/exclusive/values/heap.h"
 #include "core/placement/placement.h"
@@ -74,5 +73,3 @@ struct rf_keys {
     enum rf_placement placement;
     const struct rf_set *ranges;
 };
-
-#endif

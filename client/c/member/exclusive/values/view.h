@@ -2,8 +2,7 @@
  *
  * view.h - what the watch of an exclusive member shows, in the form that the rules take.
  */
-#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_VIEW_H
-#define RF_CLIENT_C_MEMBER_EXCLUSIVE_VALUES_VIEW_H
+#pragma once
 
 #include <string.h>
 
@@ -93,5 +92,3 @@ struct rf_group_view {
 const struct rf_listed *rf_group_view_find_id(const struct rf_group_view *view, const char *id);
 const struct rf_listed *rf_group_view_find(const struct rf_group_view *view,
                                            const struct rf_process *name);
-
-#endif

@@ -2,8 +2,7 @@
  *
  * rig.h - a reflector on a virtual clock, and a record of what it reports.
  */
-#ifndef RF_TESTS_KUBERNETES_RIG_H
-#define RF_TESTS_KUBERNETES_RIG_H
+#pragma once
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -207,5 +206,3 @@ static inline void assert_has(const char *text, const char *part)
         fail_msg("'%s' lacks '%s'", text != NULL ? text : "(none)", part);
     }
 }
-
-#endif

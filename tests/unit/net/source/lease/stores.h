@@ -5,8 +5,7 @@
  * Both adapters run the real rules, and replicate each change before the next request. They replace
  * the threads and the I/O, so they do not cover concurrent writes. Include cmocka.h first.
  */
-#ifndef RF_TESTS_UNIT_NET_SOURCE_LEASE_STORES_H
-#define RF_TESTS_UNIT_NET_SOURCE_LEASE_STORES_H
+#pragma once
 
 #include <stdlib.h>
 
@@ -394,5 +393,3 @@ static struct rf_member etcd_find(int at, const char *id)
 
 static const struct store etcd_store = {etcd_open,   etcd_close,        etcd_settle, etcd_write,
                                         etcd_revoke, etcd_visit_checks, etcd_report, etcd_find};
-
-#endif
