@@ -83,7 +83,7 @@ static int record_answer(struct caller *caller, size_t index)
     const uint32_t position = caller->requests[index].position;
     const uint64_t count = is_measuring(caller) ? 1 : 0;
     caller->result.lookups += count;
-    if (oracle == NULL) {
+    if (oracle == nullptr) {
         return 0;
     }
     if (rf_bench_oracle_has_owner(oracle, position, owner)) {
@@ -208,14 +208,14 @@ static void *run_caller(void *context)
             atomic_store(&caller->run->has_failed, true);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static int run_callers(struct run *run, struct caller *callers, struct rf_bench_calls_result *total,
                        struct rf_error *err)
 {
     const uint32_t count = run->config->threads;
-    const uint64_t table_ns = run->reader != NULL ? TABLE_WARMUP_MS * RF_MS : 0;
+    const uint64_t table_ns = run->reader != nullptr ? TABLE_WARMUP_MS * RF_MS : 0;
     run->begin_ns = rf_clock_ns() + table_ns + run->config->warmup_ns;
     run->end_ns = run->begin_ns + run->config->duration_ns;
     int code = 0;
@@ -231,7 +231,7 @@ static int run_callers(struct run *run, struct caller *callers, struct rf_bench_
     }
     for (uint32_t i = 0; i < started; i++) {
         const struct caller *caller = &callers[i];
-        (void)pthread_join(caller->thread, NULL);
+        (void)pthread_join(caller->thread, nullptr);
         rf_histogram_merge(&total->latencies, &caller->result.latencies);
         total->lookups += caller->result.lookups;
         total->checked += caller->result.checked;
@@ -284,7 +284,7 @@ int rf_bench_calls_run(const struct rf_bench_target *target,
         };
     }
 
-    *ret_result = (struct rf_bench_calls_result){0};
+    *ret_result = (struct rf_bench_calls_result){};
     const bool is_local = config->call == RF_BENCH_CALL_LOCAL_MATCH;
     int code = rf_bench_target_open_client(target, is_local || count > 1, &run.client, err);
     if (code == 0 && is_local) {

@@ -75,15 +75,15 @@ int rf_bench_command_client(struct rf_bench_context *context)
     };
     const size_t count = sizeof(rows) / sizeof(rows[0]);
     json_t *results = json_array();
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = 0;
     for (size_t i = 0; code == 0 && i < count && !rf_bench_is_interrupted(); i++) {
-        if (load->progress != NULL) {
+        if (load->progress != nullptr) {
             (void)fprintf(load->progress, "\rmeasuring row %zu of %zu", i + 1, count);
         }
         code = measure(options, &rows[i], results, &err);
     }
-    if (load->progress != NULL) {
+    if (load->progress != nullptr) {
         (void)fputs("\r\033[K", load->progress);
     }
     if (code < 0) {

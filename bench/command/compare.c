@@ -22,7 +22,7 @@ struct arguments {
 /* The script uses the last value of a repeated name. The texts are not freed, as execv follows. */
 static void add_option(struct arguments *arguments, const char *name, const char *value)
 {
-    if (value != NULL) {
+    if (value != nullptr) {
         RF_ASSERT(arguments->count < ARGUMENTS_MAX);
         arguments->texts[arguments->count++] = rf_asprintf("%s=%s", name, value);
     }
@@ -47,7 +47,7 @@ int rf_bench_command_compare(struct rf_bench_context *context)
     static struct arguments arguments;
     static char script[PATH_MAX];
     char regfast[PATH_MAX];
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (rf_bench_find_registry(&context->options, &err) < 0) {
         return rf_bench_fail(&err);
     }
@@ -57,7 +57,7 @@ int rf_bench_command_compare(struct rf_bench_context *context)
     for (size_t i = 0; i < context->table->count; i++) {
         const struct rf_option *option = &context->table->table[i];
         const char *given = rf_options_given_text(context->given, i);
-        add_option(&arguments, option->name, given != NULL ? given : option->default_value);
+        add_option(&arguments, option->name, given != nullptr ? given : option->default_value);
     }
     add_option(&arguments, "registry", context->options.registry);
     add_option(&arguments, "regfast", regfast);

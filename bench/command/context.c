@@ -15,7 +15,7 @@ int rf_bench_find_registry(struct rf_bench_options *options, struct rf_error *er
 {
     static char beside[PATH_MAX];
     const char **program = &options->registry;
-    if (*program == NULL) {
+    if (*program == nullptr) {
         rf_install_path(BENCH_REGISTRY, beside, sizeof(beside));
         *program = beside;
     }
@@ -54,7 +54,7 @@ int rf_bench_end_printing(void)
 static bool run_script(const struct rf_bench_options *options, const char *kind,
                        const json_t *report)
 {
-    if (options->json && options->plot == NULL) {
+    if (options->json && options->plot == nullptr) {
         return true; /* so that -json works without Python */
     }
     char script[PATH_MAX];
@@ -65,7 +65,7 @@ static bool run_script(const struct rf_bench_options *options, const char *kind,
 
 bool rf_bench_can_print(const struct rf_bench_options *options)
 {
-    return run_script(options, "check", NULL);
+    return run_script(options, "check", nullptr);
 }
 
 int rf_bench_print(struct rf_bench_context *context, const char *kind, json_t *fields)

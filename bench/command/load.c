@@ -30,7 +30,7 @@ static int measure(const struct rf_bench_options *options, const struct rf_bench
     config.workload = &target->workload;
     config.oracle = target->oracle;
     config.client = target->client;
-    struct bench_idle idle = {0};
+    struct bench_idle idle = {};
     int code =
         options->idle > 0 ? rf_bench_idle_memory_measure(target, options->idle, &idle, err) : 0;
     if (code == 0) {
@@ -52,7 +52,7 @@ struct outcome {
 static int add_result(const struct rf_bench_options *options, const struct rf_bench_target *target,
                       struct outcome *outcome, struct rf_error *err)
 {
-    struct bench_result result = {0};
+    struct bench_result result = {};
     const int code = measure(options, target, &result, &outcome->first_error, err);
     if (code == 0 && result.duration_ns > 0) {
         outcome->requests += result.requests;
@@ -66,7 +66,7 @@ static int add_result(const struct rf_bench_options *options, const struct rf_be
 /* Returns the exit code. */
 static int print_outcome(struct rf_bench_context *context, const struct outcome *outcome)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (outcome->errors > 0) {
         (void)rf_error_set(
             &err, -EIO, "%llu requests, %llu errors%s%s", (unsigned long long)outcome->requests,
@@ -76,7 +76,7 @@ static int print_outcome(struct rf_bench_context *context, const struct outcome 
         (void)rf_error_set(&err, -EIO, RF_BENCH_NO_ANSWER);
     }
     if (outcome->requests == 0) {
-        context->options.plot = NULL; /* there is nothing to draw */
+        context->options.plot = nullptr; /* there is nothing to draw */
     }
     const int code =
         rf_bench_print(context, "load", json_pack("{s:O}", "results", outcome->results));
@@ -92,7 +92,7 @@ static int run_rate(const struct rf_bench_options *options, enum rf_bench_protoc
     struct rf_bench_workload_config workload = options->workload;
     workload.protocol = protocol;
     (void)snprintf(target.server, sizeof(target.server), "%s", load->server);
-    struct rf_credentials credentials = {0};
+    struct rf_credentials credentials = {};
     workload.credentials = &credentials;
     target.access = options->access;
     int code =
@@ -120,7 +120,7 @@ static int run(struct rf_bench_context *context, enum rf_bench_protocol protocol
 {
     struct rf_bench_options *options = &context->options;
     struct outcome outcome = {.results = json_array()};
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = 0;
     for (size_t i = 0; code == 0 && i < options->rates_count && !rf_bench_is_interrupted(); i++) {
         options->load.rate = options->rates[i];
@@ -146,7 +146,7 @@ int rf_bench_command_members(struct rf_bench_context *context)
 {
     const struct rf_bench_options *options = &context->options;
     struct rf_bench_fake_members *fakes;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     struct rf_bench_fake_members_config config = options->members;
     config.group = options->workload.group;
     config.churn_ns = options->churn_ms * RF_MS;
@@ -167,7 +167,7 @@ int rf_bench_command_members(struct rf_bench_context *context)
 int rf_bench_command_respond(struct rf_bench_context *context)
 {
     const struct rf_bench_options *options = &context->options;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = options->server_cpu_number == RF_BENCH_NO_CPU
                    ? 0
                    : rf_bench_pin((uint32_t)options->server_cpu_number, &err);

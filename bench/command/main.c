@@ -57,43 +57,43 @@ static const struct command {
     {"load",
      "Measures the throughput and latency of a registry with match requests. Verifies each answer "
      "against a ring built from the group's members.",
-     rf_bench_command_load, LOAD, NULL},
+     rf_bench_command_load, LOAD, nullptr},
     {"client",
      "Measures a registry as an application does, through libregfast: blocking calls from one "
      "thread and from many, submitted calls, batches, and the local copy. Each row takes -warmup "
      "and -duration. Verifies each answer against a ring built from the group's members.",
-     rf_bench_command_client, CLIENT, NULL},
+     rf_bench_command_client, CLIENT, nullptr},
     {"ceiling",
      "Measures the upper bound for this host: runs the same load against a server that answers "
      "every request with fixed bytes, without parsing it.",
-     rf_bench_command_ceiling, CEILING, NULL},
+     rf_bench_command_ceiling, CEILING, nullptr},
     {"compare",
      "Starts the ceiling's server, a registry with each engine, and the installed peers of each "
      "protocol, on free ports of 127.0.0.1. Measures them in interleaved rounds at each point of a "
      "grid, and reports the median round.",
-     rf_bench_command_compare, COMPARE, NULL},
+     rf_bench_command_compare, COMPARE, nullptr},
     {"scale",
      "Measures what members and their changes cost three registries, and three etcd nodes with a "
      "lease and a key for each member. The members hold their leases and renew them. Starts the "
      "clusters on this host in interleaved rounds, and reports the medians and their ratios.",
-     rf_bench_command_scale, SCALE, NULL},
+     rf_bench_command_scale, SCALE, nullptr},
     {"members",
      "Adds a group of many fake members to a running registry, and answers the registry's probes "
      "for "
      "them until it is stopped. Use it to measure a registry of your own with a group of any size.",
-     rf_bench_command_members, MEMBERS, NULL},
+     rf_bench_command_members, MEMBERS, nullptr},
     {"respond",
      "Runs only the ceiling's server, for load from another host. Generate the load with regfast "
      "bench load -protocol ceiling.",
-     rf_bench_command_respond, RESPOND, NULL},
+     rf_bench_command_respond, RESPOND, nullptr},
     {"ring",
      "Measures how long it takes to find the owner of a key in a consistent-hash ring, without a "
      "network, and what it costs to build and to change a ring.",
-     NULL, LOOKUPS, &rf_bench_ring},
+     nullptr, LOOKUPS, &rf_bench_ring},
     {"local",
      "Measures regfast_local_match, the in-process lookup of libregfast, with a stable and with a "
      "changing group. Also counts its system calls and allocations.",
-     NULL, LOOKUPS, &rf_bench_local},
+     nullptr, LOOKUPS, &rf_bench_local},
 };
 
 enum { COMMANDS_COUNT = sizeof(commands) / sizeof(commands[0]) };
@@ -104,7 +104,7 @@ static uint64_t warmup_ms, duration_ms;
 static const char *rates;
 static bool has_registries, has_engine;
 
-static const char *const io_choices[] = {"uring", "epoll", NULL};
+static const char *const io_choices[] = {"uring", "epoll", nullptr};
 
 static const struct rf_option table[] = {
     {"registries", "HOST:PORT",
@@ -173,7 +173,7 @@ static const struct rf_option table[] = {
      .number32 = &values.workload.keys_per_request},
     {"zone", "ZONE", "Look up each key among the members of this zone.", RF_OPTION_TEXT,
      .scope = LOAD, .text = &values.workload.zone},
-    {"spread", NULL, "Let the registry spread hot keys. -distribution zipf has such keys.",
+    {"spread", nullptr, "Let the registry spread hot keys. -distribution zipf has such keys.",
      RF_OPTION_FLAG, .scope = LOAD, .flag = &values.workload.spread},
     {"rate", "R,...",
      "Open loop: total requests per second, on a fixed schedule. Latency counts from the scheduled "
@@ -189,7 +189,7 @@ static const struct rf_option table[] = {
      "uring, if the system allows it.",
      RF_OPTION_CHOICE, .choices = io_choices, .scope = LOAD | CEILING | RESPOND,
      .is_given = &has_engine, .number32 = &values.load.engine},
-    {"busy-poll", NULL, "Spin instead of waiting for the kernel.", RF_OPTION_FLAG,
+    {"busy-poll", nullptr, "Spin instead of waiting for the kernel.", RF_OPTION_FLAG,
      .scope = RUNS | RESPOND, .flag = &values.load.busy_poll},
     {"cpu", "LIST",
      "CPUs for the load generator's threads, such as 1 or 1,3; none for any CPU. Default: any CPU "
@@ -219,10 +219,10 @@ static const struct rf_option table[] = {
      "memcached), grpc "
      "(grpc-go), http (nginx).",
      RF_OPTION_TEXT, .scope = COMPARE, .default_value = "binary", .text = &values.protocols},
-    {"tls", NULL,
+    {"tls", nullptr,
      "Also measure the registry with TLS and a token, and nginx with the same certificate.",
      RF_OPTION_FLAG, .scope = COMPARE, .flag = &values.tls},
-    {"peers", NULL, "Measure the peers too. -peers=false leaves them out.", RF_OPTION_FLAG,
+    {"peers", nullptr, "Measure the peers too. -peers=false leaves them out.", RF_OPTION_FLAG,
      .scope = COMPARE, .default_value = "true", .flag = &values.peers},
     {"members", "N", "Number of members in each group.", RF_OPTION_NUMBER, .min = 1,
      .max = RF_BENCH_MEMBERS_MAX, .scope = COMPARE | MEMBERS, .default_value = "100",
@@ -242,23 +242,24 @@ static const struct rf_option table[] = {
      "load needs -pid for this.",
      RF_OPTION_NUMBER, .max = RF_BENCH_IDLE_MAX, .scope = LOAD | COMPARE, .default_value = "0",
      .number32 = &values.idle},
-    {"quick", NULL, "Use small groups and few rounds, as a smoke test.", RF_OPTION_FLAG,
+    {"quick", nullptr, "Use small groups and few rounds, as a smoke test.", RF_OPTION_FLAG,
      .scope = LOOKUPS, .flag = &values.quick},
     {"request-size", "BYTES", "Size of each request.", RF_OPTION_NUMBER, .min = 1,
      .max = RF_WIRE_REQUEST_SIZE_MAX, .scope = RESPOND, .default_value = "32",
      .number32 = &values.request_size},
-    {"check", NULL, "Verify each answer against a locally built ring. -check=false disables this.",
-     RF_OPTION_FLAG, .scope = RUNS | CLIENT, .default_value = "true", .flag = &values.check},
+    {"check", nullptr,
+     "Verify each answer against a locally built ring. -check=false disables this.", RF_OPTION_FLAG,
+     .scope = RUNS | CLIENT, .default_value = "true", .flag = &values.check},
     {"seed", "N", "Seed for the order of the keys.", RF_OPTION_NUMBER, .max = UINT64_MAX,
      .scope = RUNS | CLIENT, .default_value = "1", .number = &values.workload.seed},
-    {"json", NULL, "Print JSON.", RF_OPTION_FLAG, .scope = RUNS | LOOKUPS | CLIENT,
+    {"json", nullptr, "Print JSON.", RF_OPTION_FLAG, .scope = RUNS | LOOKUPS | CLIENT,
      .flag = &values.json},
-    {"csv", NULL, "Print comma-separated values.", RF_OPTION_FLAG, .scope = RUNS | CLIENT,
+    {"csv", nullptr, "Print comma-separated values.", RF_OPTION_FLAG, .scope = RUNS | CLIENT,
      .flag = &values.csv},
     {"plot", "FILE", "Also plot the results as SVG. Needs gnuplot.", RF_OPTION_TEXT, .scope = RUNS,
      .text = &values.plot},
-    {"help", NULL, "Print this help.", RF_OPTION_FLAG, .short_name = "h", .flag = &values.help},
-    {"version", NULL, "Print the program's version.", RF_OPTION_FLAG, .flag = &values.version},
+    {"help", nullptr, "Print this help.", RF_OPTION_FLAG, .short_name = "h", .flag = &values.help},
+    {"version", nullptr, "Print the program's version.", RF_OPTION_FLAG, .flag = &values.version},
 };
 
 /* A table of its own, because the same names have other ranges and defaults here. */
@@ -292,25 +293,26 @@ static const struct rf_option scale_table[] = {
     {"rounds", "N", "Rounds for each system. The median is reported, so use an odd number.",
      RF_OPTION_NUMBER, .min = 1, .max = RF_BENCH_SCALE_ROUNDS_MAX, .default_value = "5",
      .number32 = &values.rounds},
-    {"peers", NULL, "Measure etcd too. -peers=false leaves it out.", RF_OPTION_FLAG,
+    {"peers", nullptr, "Measure etcd too. -peers=false leaves it out.", RF_OPTION_FLAG,
      .default_value = "true", .flag = &values.peers},
     {"registry", "PATH", "Path of the registry program. Default: the one next to regfast.",
      RF_OPTION_TEXT, .text = &values.registry},
     {"baseline", "PATH",
      "Another registry program, such as an older version, to measure in the same rounds.",
      RF_OPTION_TEXT, .text = &values.baseline},
-    {"etcd-store", NULL, "Start three more etcd nodes, in which the registries keep their leases.",
-     RF_OPTION_FLAG, .flag = &values.scale.has_store},
+    {"etcd-store", nullptr,
+     "Start three more etcd nodes, in which the registries keep their leases.", RF_OPTION_FLAG,
+     .flag = &values.scale.has_store},
     {"registry-args", "ARGUMENTS", "Extra arguments for the registries, separated by spaces.",
      RF_OPTION_TEXT, .text = &values.registry_arguments},
     {"data-dir", "DIR",
      "Where the nodes keep their data during a round. On a disk, etcd waits for each write.",
      RF_OPTION_TEXT, .default_value = "/dev/shm", .text = &values.scale.data_dir},
-    {"json", NULL, "Print JSON.", RF_OPTION_FLAG, .flag = &values.json},
+    {"json", nullptr, "Print JSON.", RF_OPTION_FLAG, .flag = &values.json},
     {"plot", "FILE", "Also plot the rounds as SVG. Needs gnuplot.", RF_OPTION_TEXT,
      .text = &values.plot},
-    {"help", NULL, "Print this help.", RF_OPTION_FLAG, .short_name = "h", .flag = &values.help},
-    {"version", NULL, "Print the program's version.", RF_OPTION_FLAG, .flag = &values.version},
+    {"help", nullptr, "Print this help.", RF_OPTION_FLAG, .short_name = "h", .flag = &values.help},
+    {"version", nullptr, "Print the program's version.", RF_OPTION_FLAG, .flag = &values.version},
 };
 
 static struct rf_options options = {table, sizeof(table) / sizeof(table[0])};
@@ -352,7 +354,7 @@ static int parse_numbers(const char *name, const char *text, uint64_t max, uint6
                          int count_max, struct rf_error *err)
 {
     int count = 0;
-    for (const char *at = text; at != NULL; count++) {
+    for (const char *at = text; at != nullptr; count++) {
         if (count == count_max) {
             return rf_error_set(err, -EINVAL, "option -%s: at most %d values are allowed", name,
                                 count_max);
@@ -364,14 +366,14 @@ static int parse_numbers(const char *name, const char *text, uint64_t max, uint6
         if (code < 0) {
             return code;
         }
-        at = at[size] == ',' ? at + size + 1 : NULL;
+        at = at[size] == ',' ? at + size + 1 : nullptr;
     }
     return count;
 }
 
 static int parse_cpus(const char *text, struct rf_error *err)
 {
-    uint64_t cpus[RF_BENCH_CPUS_MAX] = {0};
+    uint64_t cpus[RF_BENCH_CPUS_MAX] = {};
     const int count = parse_numbers("cpu", text, CPU_SETSIZE - 1, cpus, RF_BENCH_CPUS_MAX, err);
     for (int i = 0; i < count; i++) {
         values.load.cpus[values.load.cpus_count++] = (uint32_t)cpus[i];
@@ -393,7 +395,7 @@ static int parse_rates(struct rf_error *err)
 static int check_lookup_options(const struct rf_bench_workload_config *workload,
                                 struct rf_error *err)
 {
-    if (workload->zone != NULL && workload->zone[0] == '\0') {
+    if (workload->zone != nullptr && workload->zone[0] == '\0') {
         return rf_error_set(err, -EINVAL, "option -zone is empty; name a zone, or leave it out");
     }
     if (rf_bench_has_options(workload) &&
@@ -408,7 +410,7 @@ static int check_lookup_options(const struct rf_bench_workload_config *workload,
 static enum rf_bench_engine choose_engine(void)
 {
     struct rf_bench_io *io;
-    const int code = rf_bench_io_new(RF_BENCH_URING, 1, false, &io, NULL);
+    const int code = rf_bench_io_new(RF_BENCH_URING, 1, false, &io, nullptr);
     if (code < 0) {
         (void)fprintf(stderr, "regfast bench: using epoll, because io_uring is unavailable: %s\n",
                       rf_strerror(code));
@@ -426,9 +428,9 @@ static int set_cpus(uint32_t scope, struct rf_error *err)
                    CPU_ISSET(1, &usable);
     bool is_placed = (scope & (CEILING | COMPARE)) != 0 && has_two;
     values.server_cpu_number = is_placed ? 0 : RF_BENCH_NO_CPU;
-    if (values.server_cpu != NULL && strcmp(values.server_cpu, "none") == 0) {
+    if (values.server_cpu != nullptr && strcmp(values.server_cpu, "none") == 0) {
         values.server_cpu_number = RF_BENCH_NO_CPU;
-    } else if (values.server_cpu != NULL) {
+    } else if (values.server_cpu != nullptr) {
         uint64_t cpu;
         int code =
             rf_options_parse_number("server-cpu", values.server_cpu, 0, CPU_SETSIZE - 1, &cpu, err);
@@ -437,7 +439,7 @@ static int set_cpus(uint32_t scope, struct rf_error *err)
         }
         values.server_cpu_number = (int)cpu;
     }
-    if (values.cpu != NULL) {
+    if (values.cpu != nullptr) {
         return strcmp(values.cpu, "none") == 0 ? 0 : parse_cpus(values.cpu, err);
     }
     for (uint32_t cpu = 0;
@@ -457,7 +459,7 @@ static int complete_address(uint32_t scope, struct rf_error *err)
     const bool is_gossip = scope == MEMBERS;
     const char **address = is_gossip ? &values.members.registry : &values.load.server;
     const char *variable = getenv("REGFAST_REGISTRIES");
-    if ((scope & (LOAD | CLIENT)) != 0 && !has_registries && variable != NULL &&
+    if ((scope & (LOAD | CLIENT)) != 0 && !has_registries && variable != nullptr &&
         variable[0] != '\0') {
         *address = variable;
     }
@@ -508,14 +510,14 @@ static const struct command *find_command(const char *name)
             return &commands[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void print_help(const struct command *command)
 {
     (void)printf("usage: regfast bench %s [OPTION]...\n\n", command->name);
     rf_options_print_text(command->help, 0, stdout);
-    if (command->lookups != NULL) {
+    if (command->lookups != nullptr) {
         (void)printf("\nRows:\n%s", command->lookups->rows);
     }
     (void)printf("\nOptions:\n");
@@ -557,7 +559,7 @@ static json_t *new_report(int argc, char **argv)
 
 static int run(const struct command *command, struct rf_bench_context *context)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (command->scope != SCALE && check_values(command->scope, &err) < 0) {
         return fail_usage(err.text);
     }
@@ -576,13 +578,13 @@ static int run(const struct command *command, struct rf_bench_context *context)
     if ((command->scope & (LOAD | CEILING | CLIENT)) != 0) {
         rf_bench_catch_interrupt();
     }
-    values.load.progress = isatty(STDERR_FILENO) ? stderr : NULL;
+    values.load.progress = isatty(STDERR_FILENO) ? stderr : nullptr;
     context->options = values;
     raise_descriptors();
-    if (command->lookups == NULL) {
+    if (command->lookups == nullptr) {
         return command->run(context);
     }
-    json_t *fields = NULL;
+    json_t *fields = nullptr;
     return rf_bench_micro_run(command->lookups, values.quick, &fields, &err) < 0
                ? rf_bench_fail(&err)
                : rf_bench_print(context, command->name, fields);
@@ -591,7 +593,7 @@ static int run(const struct command *command, struct rf_bench_context *context)
 int main(int argc, char **argv)
 {
     static struct rf_bench_context context = {.table = &options, .given = &given};
-    struct rf_error err = {0};
+    struct rf_error err = {};
     rf_standard_fds_hold();
     json_set_alloc_funcs(rf_alloc, free);
     context.report = new_report(argc, argv);
@@ -602,8 +604,8 @@ int main(int argc, char **argv)
     if (count < 0) {
         return fail_usage(err.text);
     }
-    const struct command *command = count > 0 ? find_command(argv[0]) : NULL;
-    if (command == NULL) {
+    const struct command *command = count > 0 ? find_command(argv[0]) : nullptr;
+    if (command == nullptr) {
         return fail_usage("no benchmark given; see regfast bench --help");
     }
     if (values.help) {
@@ -620,7 +622,7 @@ int main(int argc, char **argv)
         return fail_usage(err.text);
     }
     const struct rf_option *stray = rf_options_out_of_scope(&options, &given, command->scope);
-    if (stray != NULL) {
+    if (stray != nullptr) {
         (void)rf_error_set(&err, -EINVAL,
                            "option -%s does not apply to '%s'; see regfast bench %s --help",
                            stray->name, command->name, command->name);

@@ -24,16 +24,16 @@ static void handle_signals(void (*handler)(int))
     const struct sigaction action = {.sa_handler = handler};
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
         struct sigaction old;
-        if (sigaction(numbers[i], NULL, &old) == 0 && old.sa_handler != SIG_IGN) {
-            (void)sigaction(numbers[i], &action, NULL); /* cannot fail */
+        if (sigaction(numbers[i], nullptr, &old) == 0 && old.sa_handler != SIG_IGN) {
+            (void)sigaction(numbers[i], &action, nullptr); /* cannot fail */
         }
     }
 }
 
 static int parse_rows(const char *text, uint32_t *ret_rows, struct rf_error *err)
 {
-    *ret_rows = text == NULL ? (1U << RF_BENCH_ROWS) - 1 : 0;
-    for (const char *at = text; at != NULL;) {
+    *ret_rows = text == nullptr ? (1U << RF_BENCH_ROWS) - 1 : 0;
+    for (const char *at = text; at != nullptr;) {
         const size_t size = strcspn(at, ",");
         size_t row = 0;
         while (row < RF_BENCH_ROWS && (strlen(rf_bench_row_names[row]) != size ||
@@ -46,7 +46,7 @@ static int parse_rows(const char *text, uint32_t *ret_rows, struct rf_error *err
                                 (int)(size < 40 ? size : 40), at);
         }
         *ret_rows |= 1U << row;
-        at = at[size] == ',' ? at + size + 1 : NULL;
+        at = at[size] == ',' ? at + size + 1 : nullptr;
     }
     return 0;
 }
@@ -57,7 +57,7 @@ static int measure(struct rf_bench_scale_results *results, struct rf_error *err)
     size_t subjects[RF_BENCH_SUBJECTS] = {RF_BENCH_OWN};
     uint32_t count = 1;
     for (size_t subject = RF_BENCH_BASELINE; subject < RF_BENCH_SUBJECTS; subject++) {
-        if (results->models[subject].program != NULL) {
+        if (results->models[subject].program != nullptr) {
             subjects[count++] = subject;
         }
     }
@@ -83,7 +83,7 @@ int rf_bench_command_scale(struct rf_bench_context *context)
 {
     static struct rf_bench_scale_results results;
     struct rf_bench_options *options = &context->options;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (parse_rows(options->rows, &options->scale.rows, &err) < 0) {
         (void)rf_bench_fail(&err);
         return RF_BENCH_USAGE;
@@ -97,7 +97,7 @@ int rf_bench_command_scale(struct rf_bench_context *context)
     if (rf_bench_find_registry(options, &err) < 0) {
         return rf_bench_fail(&err);
     }
-    if (options->baseline != NULL && access(options->baseline, X_OK) < 0) {
+    if (options->baseline != nullptr && access(options->baseline, X_OK) < 0) {
         (void)rf_error_set(&err, -errno, "option -baseline: %.180s: %s; name a registry program",
                            options->baseline, rf_strerror(-errno));
         return rf_bench_fail(&err);
@@ -110,7 +110,7 @@ int rf_bench_command_scale(struct rf_bench_context *context)
         (struct rf_bench_cluster){"baseline", &rf_bench_registries, options->baseline,
                                   options->registry_arguments, .signal = &caught_signal};
     models[RF_BENCH_ETCD] = (struct rf_bench_cluster){
-        "etcd", &rf_bench_etcd, options->peers ? "etcd" : NULL, .signal = &caught_signal};
+        "etcd", &rf_bench_etcd, options->peers ? "etcd" : nullptr, .signal = &caught_signal};
     results.config = &options->scale;
     results.rounds = options->rounds;
     if (measure(&results, &err) < 0) {

@@ -69,7 +69,7 @@ static int wait_precisely(struct rf_bench_epoll *epoll, uint64_t timeout_ns)
 {
     struct pollfd readable = {.fd = epoll->fd, .events = POLLIN};
     const struct timespec timeout = rf_clock_timespec(timeout_ns);
-    const int count = ppoll(&readable, 1, &timeout, NULL);
+    const int count = ppoll(&readable, 1, &timeout, nullptr);
     if (count <= 0) {
         return count;
     }
@@ -102,7 +102,7 @@ static void close_socket(struct rf_bench_io *io, uint32_t index, int code,
                          struct rf_bench_event *ret_event)
 {
     struct rf_bench_socket *socket = &io->sockets[index];
-    (void)epoll_ctl(io->epoll.fd, EPOLL_CTL_DEL, socket->fd, NULL); /* cannot fail */
+    (void)epoll_ctl(io->epoll.fd, EPOLL_CTL_DEL, socket->fd, nullptr); /* cannot fail */
     socket->is_closed = true;
     socket->is_sending = false;
     ret_event->type = RF_BENCH_CLOSED;

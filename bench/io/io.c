@@ -41,7 +41,7 @@ int rf_bench_io_new(enum rf_bench_engine engine, uint32_t sockets_max, bool busy
 
 void rf_bench_io_free(struct rf_bench_io *io)
 {
-    if (io == NULL) {
+    if (io == nullptr) {
         return;
     }
     rf_bench_uring_fini(io); /* first, so that the kernel releases the sockets' buffers */

@@ -68,18 +68,18 @@ void rf_bench_uring_fini(struct rf_bench_io *io)
 static struct io_uring_sqe *get_entry(struct rf_bench_uring *uring)
 {
     struct io_uring_sqe *entry = io_uring_get_sqe(&uring->ring);
-    if (entry == NULL) {
+    if (entry == nullptr) {
         (void)io_uring_submit(&uring->ring); /* a failure is caught by the assertion below */
         entry = io_uring_get_sqe(&uring->ring);
     }
-    RF_ASSERT(entry != NULL);
+    RF_ASSERT(entry != nullptr);
     return entry;
 }
 
 static void arm_receive(struct rf_bench_io *io, uint32_t index)
 {
     struct io_uring_sqe *entry = get_entry(&io->uring);
-    io_uring_prep_recv_multishot(entry, (int)index, NULL, 0, 0);
+    io_uring_prep_recv_multishot(entry, (int)index, nullptr, 0, 0);
     entry->flags |= IOSQE_BUFFER_SELECT | IOSQE_FIXED_FILE;
     entry->buf_group = 0;
     io_uring_sqe_set_data64(entry, ((uint64_t)index << 1) | OP_RECEIVE);

@@ -59,8 +59,8 @@ static int fail_tls(const struct rf_bench_channel *channel, struct rf_error *err
         return rf_error_set(err, -EIO, "the server's certificate is refused: %s; check -ca",
                             X509_verify_cert_error_string(result));
     }
-    return reason != NULL ? rf_error_set(err, -EIO, "TLS: %s", reason)
-                          : rf_error_set(err, -EIO, "closed by the server");
+    return reason != nullptr ? rf_error_set(err, -EIO, "TLS: %s", reason)
+                             : rf_error_set(err, -EIO, "closed by the server");
 }
 
 /* The records that OpenSSL has written. Absent: out of memory, or there never were any. */
@@ -71,9 +71,9 @@ static struct rf_slice take_output(struct rf_bench_channel *channel)
     if (size > channel->output_max) {
         free(channel->output);
         channel->output = malloc(size);
-        channel->output_max = channel->output != NULL ? size : 0;
+        channel->output_max = channel->output != nullptr ? size : 0;
     }
-    if (channel->output == NULL || BIO_read_ex(bio, channel->output, size, &size) != 1) {
+    if (channel->output == nullptr || BIO_read_ex(bio, channel->output, size, &size) != 1) {
         size = 0;
     }
     return rf_slice(channel->output, size);
@@ -82,11 +82,11 @@ static struct rf_slice take_output(struct rf_bench_channel *channel)
 struct rf_slice rf_bench_channel_encrypt(struct rf_bench_channel *channel, struct rf_slice data)
 {
     size_t written;
-    if (channel->ssl == NULL) {
+    if (channel->ssl == nullptr) {
         return data;
     }
     return SSL_write_ex(channel->ssl, data.data, data.size, &written) == 1 ? take_output(channel)
-                                                                           : (struct rf_slice){0};
+                                                                           : (struct rf_slice){};
 }
 
 ssize_t rf_bench_channel_decrypt(struct rf_bench_channel *channel, struct rf_slice records,
@@ -127,13 +127,13 @@ int rf_bench_channel_send(struct rf_bench_channel *channel, struct rf_slice data
                           struct rf_error *err)
 {
     const struct rf_slice bytes = rf_bench_channel_encrypt(channel, data);
-    return bytes.data != NULL ? send_bytes(channel->fd, bytes, err) : fail_tls(channel, err);
+    return bytes.data != nullptr ? send_bytes(channel->fd, bytes, err) : fail_tls(channel, err);
 }
 
 ssize_t rf_bench_channel_receive(struct rf_bench_channel *channel, uint8_t *out, size_t size,
                                  struct rf_error *err)
 {
-    if (channel->ssl == NULL) {
+    if (channel->ssl == nullptr) {
         return receive_bytes(channel->fd, out, size, err);
     }
     uint8_t records[RECEIVE_SIZE];
@@ -152,7 +152,7 @@ ssize_t rf_bench_channel_call(struct rf_bench_channel *channel, struct rf_slice 
     if (code < 0) {
         return code;
     }
-    struct rf_wire_header header = {0};
+    struct rf_wire_header header = {};
     for (size_t used = 0; used < RF_WIRE_HEADER_SIZE + (size_t)header.payload_size;) {
         const ssize_t got = used < size
                                 ? rf_bench_channel_receive(channel, out + used, size - used, err)
@@ -177,19 +177,19 @@ static bool create_session(struct rf_bench_channel *channel, const char *server,
                            const struct rf_credentials *credentials)
 {
     SSL *ssl = channel->ssl = SSL_new(credentials->tls);
-    if (ssl == NULL) {
+    if (ssl == nullptr) {
         return false;
     }
     SSL_set_bio(ssl, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
-    if (SSL_get_rbio(ssl) == NULL || SSL_get_wbio(ssl) == NULL) {
+    if (SSL_get_rbio(ssl) == nullptr || SSL_get_wbio(ssl) == nullptr) {
         return false;
     }
     SSL_set_connect_state(ssl);
     SSL_clear_mode(ssl, SSL_MODE_ENABLE_PARTIAL_WRITE);
     SSL_set_read_ahead(ssl, 0); /* SSL_pending would miss that input */
-    struct rf_host_port parsed = {0};
+    struct rf_host_port parsed = {};
     const char *name = credentials->server_name;
-    if (name[0] == '\0' && rf_host_port_parse(server, 0, &parsed, NULL) == 0) {
+    if (name[0] == '\0' && rf_host_port_parse(server, 0, &parsed, nullptr) == 0) {
         name = parsed.host;
     }
     const char *alpn = rf_bench_is_grpc(protocol) ? "\x02h2" : "\x08http/1.1";
@@ -239,7 +239,7 @@ static int greet(struct rf_bench_channel *channel, const char *token, struct rf_
 
 static bool is_on_loopback(int fd)
 {
-    struct rf_address address = {0};
+    struct rf_address address = {};
     struct sockaddr_storage peer;
     socklen_t size = sizeof(peer);
     if (getpeername(fd, (struct sockaddr *)&peer, &size) == 0) {
@@ -254,9 +254,9 @@ static int begin(struct rf_bench_channel *channel, const char *server,
 {
     const struct timeval limit = {.tv_sec = RF_BENCH_CHANNEL_TIMEOUT_S};
     (void)setsockopt(channel->fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit)); /* cannot fail */
-    const char *token = credentials != NULL ? credentials->token : "";
+    const char *token = credentials != nullptr ? credentials->token : "";
     int code = 0;
-    if (credentials != NULL && credentials->tls != NULL) {
+    if (credentials != nullptr && credentials->tls != nullptr) {
         code = create_session(channel, server, protocol, credentials)
                    ? shake_hands(channel, err)
                    : rf_error_set(err, -ENOMEM, "TLS: out of memory");
@@ -298,10 +298,10 @@ void rf_bench_channel_describe(const struct rf_bench_channel *channel,
                                char text[RF_BENCH_TLS_TEXT_SIZE])
 {
     text[0] = '\0';
-    if (channel->ssl != NULL) {
+    if (channel->ssl != nullptr) {
         const char *group =
             SSL_group_to_name(channel->ssl, (int)SSL_get_negotiated_group(channel->ssl));
-        (void)snprintf(text, RF_BENCH_TLS_TEXT_SIZE, "%s %s", group != NULL ? group : "unknown",
+        (void)snprintf(text, RF_BENCH_TLS_TEXT_SIZE, "%s %s", group != nullptr ? group : "unknown",
                        SSL_get_cipher_name(channel->ssl));
     }
 }

@@ -57,7 +57,7 @@ static ssize_t on_output(nghttp2_session *session, const uint8_t *data, size_t s
     const size_t needed = grpc->output_size + size;
     if (needed > grpc->output_max) {
         uint8_t *larger = realloc(grpc->output, 2 * needed);
-        if (larger == NULL) {
+        if (larger == nullptr) {
             return NGHTTP2_ERR_CALLBACK_FAILURE;
         }
         grpc->output = larger;
@@ -99,7 +99,7 @@ static void classify(const struct rf_bench_grpc *grpc, const struct call *call)
         const char *status = call->status[0] != '\0' ? call->status : "none";
         rf_bench_totals_note(totals, &totals->refused, call->position, "refused: gRPC status ",
                              status, strlen(status));
-    } else if (grpc->oracle != NULL) {
+    } else if (grpc->oracle != nullptr) {
         rf_bench_totals_check(totals, grpc->oracle, call->position,
                               rf_slice(grpc->messages[call - grpc->calls], call->received_size));
     }
@@ -109,7 +109,7 @@ static int on_close(nghttp2_session *session, int32_t stream, uint32_t error, vo
 {
     (void)error; /* a call that was reset has no status */
     struct rf_bench_grpc *grpc = user;
-    if (grpc->totals == NULL) {
+    if (grpc->totals == nullptr) {
         return NGHTTP2_ERR_CALLBACK_FAILURE; /* our side resets the call: its reply is malformed */
     }
     struct call *call = nghttp2_session_get_stream_user_data(session, stream);
@@ -141,13 +141,13 @@ static bool start_session(struct rf_bench_grpc *grpc)
 struct rf_bench_grpc *rf_bench_grpc_new(const struct rf_bench_workload *workload, uint32_t depth)
 {
     struct rf_bench_grpc *grpc = calloc(1, sizeof(*grpc) + depth * sizeof(grpc->calls[0]));
-    if (grpc == NULL) {
-        return NULL;
+    if (grpc == nullptr) {
+        return nullptr;
     }
     grpc->messages = malloc(depth * sizeof(grpc->messages[0]));
-    if (grpc->messages == NULL || !start_session(grpc)) {
+    if (grpc->messages == nullptr || !start_session(grpc)) {
         rf_bench_grpc_free(grpc);
-        return NULL;
+        return nullptr;
     }
     grpc->workload = workload;
     grpc->authorization_size =
@@ -161,7 +161,7 @@ struct rf_bench_grpc *rf_bench_grpc_new(const struct rf_bench_workload *workload
 
 void rf_bench_grpc_free(struct rf_bench_grpc *grpc)
 {
-    if (grpc != NULL) {
+    if (grpc != nullptr) {
         nghttp2_session_del(grpc->session);
         free(grpc->output);
         free(grpc->messages);
@@ -192,11 +192,11 @@ static int begin_call(struct rf_bench_grpc *grpc, uint32_t position)
     fields[last].value = (uint8_t *)grpc->authorization;
     fields[last].valuelen = grpc->authorization_size;
     struct call *call = grpc->first_free;
-    RF_ASSERT(call != NULL);
+    RF_ASSERT(call != nullptr);
     grpc->first_free = call->next_free;
     *call = (struct call){.position = position};
     const nghttp2_data_provider message = {{.ptr = call}, on_message_wanted};
-    return nghttp2_submit_request(grpc->session, NULL, fields,
+    return nghttp2_submit_request(grpc->session, nullptr, fields,
                                   last + (grpc->authorization_size > 0), &message, call);
 }
 
@@ -228,7 +228,7 @@ ptrdiff_t rf_bench_grpc_read(struct rf_bench_grpc *grpc, const struct rf_bench_o
     grpc->oracle = oracle;
     grpc->totals = totals;
     const ssize_t used = nghttp2_session_mem_recv(grpc->session, data, size);
-    grpc->totals = NULL;
+    grpc->totals = nullptr;
     if (used < 0) {
         return rf_error_set(err, RF_EMALFORMED, "HTTP/2: %s", nghttp2_strerror((int)used));
     }

@@ -18,8 +18,8 @@ void rf_bench_catch_interrupt(void)
     const struct sigaction action = {.sa_handler = on_interrupt,
                                      .sa_flags = (int)(SA_RESETHAND | SA_RESTART)};
     struct sigaction before;
-    if (sigaction(SIGINT, NULL, &before) == 0 && before.sa_handler != SIG_IGN) {
-        (void)sigaction(SIGINT, &action, NULL);
+    if (sigaction(SIGINT, nullptr, &before) == 0 && before.sa_handler != SIG_IGN) {
+        (void)sigaction(SIGINT, &action, nullptr);
     }
 }
 

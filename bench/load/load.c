@@ -67,7 +67,7 @@ static int start_threads(struct run *run, struct rf_error *err)
     uint32_t count = run->config->threads;
     for (; run->started < count; run->started++) {
         struct rf_bench_thread *thread = &run->threads[run->started];
-        int code = -pthread_create(&thread->id, NULL, rf_bench_thread_run, thread);
+        int code = -pthread_create(&thread->id, nullptr, rf_bench_thread_run, thread);
         if (code < 0) {
             return rf_error_set(err, code, "thread %u: %s", run->started, rf_strerror(code));
         }
@@ -110,7 +110,7 @@ static void free_old_oracles(struct run *run)
     for (size_t i = 0; i < ORACLES_MAX; i++) {
         if (run->oracles[i] != atomic_load(&run->shared.oracle)) {
             rf_bench_oracle_free(run->oracles[i]);
-            run->oracles[i] = NULL;
+            run->oracles[i] = nullptr;
         }
     }
 }
@@ -118,13 +118,13 @@ static void free_old_oracles(struct run *run)
 static bool is_current(const struct run *run, const struct rf_bench_oracle *oracle)
 {
     const struct rf_bench_load_config *config = run->config;
-    return config->client == NULL ||
+    return config->client == nullptr ||
            rf_bench_oracle_is_current(config->workload, config->client, oracle);
 }
 
 static void replace_oracle(struct run *run)
 {
-    struct rf_bench_oracle **place = NULL;
+    struct rf_bench_oracle **place = nullptr;
     bool all_have_it = true;
     const struct rf_bench_oracle *current = atomic_load(&run->shared.oracle);
     for (uint32_t i = 0; i < run->started; i++) {
@@ -134,12 +134,12 @@ static void replace_oracle(struct run *run)
         return; /* old oracles can be freed only when all threads use the current one */
     }
     free_old_oracles(run);
-    for (size_t i = 0; i < ORACLES_MAX && place == NULL; i++) {
-        place = run->oracles[i] == NULL ? &run->oracles[i] : NULL;
+    for (size_t i = 0; i < ORACLES_MAX && place == nullptr; i++) {
+        place = run->oracles[i] == nullptr ? &run->oracles[i] : nullptr;
     }
-    RF_ASSERT(place != NULL);
+    RF_ASSERT(place != nullptr);
     struct rf_bench_oracle *oracle;
-    int code = rf_bench_oracle_fetch(run->config->workload, run->config->client, &oracle, NULL);
+    int code = rf_bench_oracle_fetch(run->config->workload, run->config->client, &oracle, nullptr);
     if (code < 0) {
         run->retry_ticks = RETRY_TICKS; /* until then, answers count as skipped */
         return;
@@ -155,7 +155,7 @@ static void replace_oracle(struct run *run)
 static void poll_group_version(struct run *run)
 {
     /* Once one of several groups has changed, no single ring describes them. */
-    if (run->config->oracle == NULL || run->config->client == NULL ||
+    if (run->config->oracle == nullptr || run->config->client == nullptr ||
         run->config->oracle->ignores_version) {
         return;
     }
@@ -268,12 +268,12 @@ static void watch(struct run *run)
         }
         close_seconds(run);
         poll_group_version(run);
-        if (run->config->progress != NULL && ++ticks % PROGRESS_TICKS == 0) {
+        if (run->config->progress != nullptr && ++ticks % PROGRESS_TICKS == 0) {
             print_progress(run, rf_clock_ns(), &last_ns, &last_answered);
         }
     }
     run->last = take_sample(run);
-    if (run->config->progress != NULL) {
+    if (run->config->progress != nullptr) {
         (void)fputs("\r\033[K", run->config->progress);
     }
 }
@@ -337,7 +337,7 @@ static void sum_up(struct run *run, struct bench_result *result, struct rf_error
         .seconds_count = run->shared.series.closed_count,
         .latencies = latencies,
     };
-    run->shared.series.seconds = NULL;
+    run->shared.series.seconds = nullptr;
     sum_up_delays(run, result);
     rf_bench_channel_describe(&run->threads[0].channels[0], result->tls);
     uint64_t answered = 0;
@@ -399,7 +399,7 @@ static int run_threads(struct run *run, struct rf_error *err)
         watch(run);
     }
     for (uint32_t i = 0; i < run->started; i++) {
-        (void)pthread_join(run->threads[i].id, NULL); /* cannot fail */
+        (void)pthread_join(run->threads[i].id, nullptr); /* cannot fail */
     }
     if (code < 0) {
         return code;
@@ -440,6 +440,6 @@ void rf_bench_result_fini(struct bench_result *result)
 {
     free(result->latencies);
     free(result->seconds);
-    result->latencies = NULL;
-    result->seconds = NULL;
+    result->latencies = nullptr;
+    result->seconds = nullptr;
 }

@@ -51,7 +51,7 @@ static size_t encode_value(uint8_t *out, const char *before, const struct rf_ben
 static size_t encode_choice(uint8_t out[RF_BENCH_ANSWER_SIZE_MAX], enum rf_bench_protocol protocol,
                             uint64_t version, const struct rf_bench_member *member, bool is_owner)
 {
-    const char *zone = member->zone != NULL ? member->zone : "";
+    const char *zone = member->zone != nullptr ? member->zone : "";
     if (protocol == RF_BENCH_REGISTRY) {
         const struct rf_wire_choice choice = {version, owner_of(member), rf_slice_text(zone),
                                               is_owner};
@@ -104,10 +104,10 @@ static struct rf_bench_oracle *allocate(size_t answers_count, size_t draws_count
     size_t answers_size = answers_count * sizeof(struct rf_bench_answer);
     size_t slots_size = draws_count * sizeof(uint16_t);
     char *memory = malloc(answers_size + slots_size + answers_count * RF_BENCH_ANSWER_SIZE_MAX);
-    if (oracle == NULL || memory == NULL) {
+    if (oracle == nullptr || memory == nullptr) {
         free(oracle);
         free(memory);
-        return NULL;
+        return nullptr;
     }
     oracle->memory = memory;
     oracle->answers = (void *)memory;
@@ -118,7 +118,7 @@ static struct rf_bench_oracle *allocate(size_t answers_count, size_t draws_count
 /* Every member is in the zone NULL. */
 static bool is_in_zone(const struct rf_bench_member *member, const char *zone)
 {
-    return zone == NULL || (member->zone != NULL && strcmp(member->zone, zone) == 0);
+    return zone == nullptr || (member->zone != nullptr && strcmp(member->zone, zone) == 0);
 }
 
 struct zone_filter {
@@ -155,7 +155,7 @@ static int find_slots(const struct rf_bench_workload *workload, struct rf_placem
         return 0;
     }
     struct rf_weighted_member *ring_members = calloc(members_count, sizeof(*ring_members));
-    if (ring_members == NULL) {
+    if (ring_members == nullptr) {
         return rf_error_set(err, -ENOMEM, "%zu members: out of memory", members_count);
     }
     for (size_t i = 0; i < members_count; i++) {
@@ -171,14 +171,14 @@ static int find_slots(const struct rf_bench_workload *workload, struct rf_placem
     }
     struct zone_filter in_zone = {{.accepts = accepts_slot}, &ring, members, *zone};
     if (!accepts_any(&in_zone)) {
-        *zone = NULL;
+        *zone = nullptr;
     }
     for (size_t i = 0; i < draws_count; i++) {
         char key[RF_BENCH_KEY_SIZE];
         rf_bench_key(workload->draws[i], key);
         const uint64_t hash = rf_placement_spec_hash(spec, key, sizeof(key));
         uint16_t slot;
-        if (*zone == NULL) {
+        if (*zone == nullptr) {
             slot = rf_ring_owner(ring.ring, hash);
         } else {
             (void)rf_ring_owners_where(ring.ring, hash, &in_zone.filter, 1, &slot);
@@ -234,7 +234,7 @@ bool rf_bench_oracle_allows_spread(const struct rf_bench_oracle *oracle, struct 
     const struct rf_bench_answer key = {answer.data, (uint32_t)answer.size};
     return oracle->spread_answers_count > 0 &&
            bsearch(&key, oracle->spread_answers, oracle->spread_answers_count, sizeof(key),
-                   compare_answers) != NULL;
+                   compare_answers) != nullptr;
 }
 
 int rf_bench_oracle_build(const struct rf_bench_workload *workload, struct rf_placement_spec spec,
@@ -246,7 +246,7 @@ int rf_bench_oracle_build(const struct rf_bench_workload *workload, struct rf_pl
     size_t draws_count = (size_t)workload->requests_count * config->keys_per_request;
     const size_t answers_count = config->spread ? 2 * members_count : members_count;
     struct rf_bench_oracle *oracle = allocate(answers_count, draws_count);
-    if (oracle == NULL) {
+    if (oracle == nullptr) {
         return rf_error_set(err, -ENOMEM, "answers of %zu members: out of memory", members_count);
     }
     oracle->version = version;
@@ -273,7 +273,7 @@ int rf_bench_oracle_build(const struct rf_bench_workload *workload, struct rf_pl
 
 void rf_bench_oracle_free(struct rf_bench_oracle *oracle)
 {
-    if (oracle != NULL) {
+    if (oracle != nullptr) {
         free(oracle->memory);
         free(oracle);
     }
@@ -305,7 +305,7 @@ static const char *zone_of(const struct regfast_member *member)
             return pair->value;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static int build_from_list(const struct rf_bench_workload *workload, struct rf_placement_spec spec,
@@ -313,7 +313,7 @@ static int build_from_list(const struct rf_bench_workload *workload, struct rf_p
                            struct rf_bench_oracle **ret_oracle, struct rf_error *err)
 {
     struct rf_bench_member *members = calloc(list->count + 1, sizeof(*members));
-    if (members == NULL) {
+    if (members == nullptr) {
         return rf_error_set(err, -ENOMEM, "%zu members: out of memory", list->count);
     }
     size_t count = 0;
@@ -341,7 +341,7 @@ static bool is_group_of(const struct rf_bench_workload_config *config, const cha
 {
     char text[RF_NAME_SIZE_MAX + 1];
     const char *suffix = strrchr(name, '-');
-    const uint32_t number = suffix == NULL ? 0 : (uint32_t)strtoul(suffix + 1, NULL, 10);
+    const uint32_t number = suffix == nullptr ? 0 : (uint32_t)strtoul(suffix + 1, nullptr, 10);
     return strcmp(name, rf_bench_group(config, number, text)) == 0;
 }
 
@@ -370,11 +370,11 @@ bool rf_bench_oracle_is_current(const struct rf_bench_workload *workload,
 {
     if (oracle->ignores_version) {
         uint64_t sum;
-        return sum_versions(workload, client, &sum, NULL) == 0 && sum == oracle->versions_sum;
+        return sum_versions(workload, client, &sum, nullptr) == 0 && sum == oracle->versions_sum;
     }
     /* While a large ring is rebuilt, lookups have an older version than the list of members. */
     struct regfast_owner owner;
-    return regfast_match(client, workload->config.group, "", 0, &owner, NULL, 0) == 0 &&
+    return regfast_match(client, workload->config.group, "", 0, &owner, nullptr, 0) == 0 &&
            owner.version == oracle->version;
 }
 

@@ -173,7 +173,7 @@ static void classify(struct reader *reader, const struct rf_wire_header *header,
         note(reader, &totals->refused, "refused: ", payload, header->payload_size);
     } else if (header->op != op || header->payload_size < 8) {
         note(reader, &totals->wrong, "the reply has another operation", "", 0);
-    } else if (oracle == NULL) {
+    } else if (oracle == nullptr) {
         return;
     } else if (!rf_bench_oracle_covers(oracle, rf_load_le64(payload))) {
         totals->skipped += keys_count;
@@ -259,7 +259,7 @@ static size_t skip_right_matches(struct reader *reader, const uint8_t *data, siz
 static ptrdiff_t line_size(const uint8_t *at, size_t size, struct rf_error *err)
 {
     const uint8_t *end = memchr(at, '\n', size < TEXT_LINE_MAX ? size : TEXT_LINE_MAX);
-    if (end == NULL) {
+    if (end == nullptr) {
         return size < TEXT_LINE_MAX
                    ? 0
                    : rf_error_set(err, RF_EMALFORMED, "a line exceeds %d bytes", TEXT_LINE_MAX);
@@ -272,9 +272,9 @@ static long value_size(const char *line)
 {
     long size = -1;
     if (line[0] == '$') {
-        size = strtol(line + 1, NULL, 10);
+        size = strtol(line + 1, nullptr, 10);
     } else if (strncmp(line, "VA ", 3) == 0) {
-        size = strtol(line + 3, NULL, 10);
+        size = strtol(line + 3, nullptr, 10);
     }
     return size >= 0 && size <= RF_WIRE_REPLY_SIZE_MAX ? size + 2 : -1;
 }
@@ -309,7 +309,7 @@ static ptrdiff_t read_text(struct reader *reader, const uint8_t *at, size_t size
     }
     if (rest < 0) {
         note(reader, &reader->totals->refused, "refused: ", line, strcspn(line, "\r\n"));
-    } else if (reader->oracle != NULL) {
+    } else if (reader->oracle != nullptr) {
         note(reader, &reader->totals->wrong, "not the value that was stored: ", at + head_size,
              (size_t)rest - 2);
     }
@@ -339,7 +339,7 @@ static void classify_http(struct reader *reader, const char *head, const uint8_t
 {
     if (strncmp(head, "HTTP/1.1 200 ", 13) != 0) {
         note(reader, &reader->totals->refused, "refused: ", head, strcspn(head, "\r"));
-    } else if (reader->oracle != NULL) {
+    } else if (reader->oracle != nullptr) {
         rf_bench_totals_check(reader->totals, reader->oracle, reader->position,
                               rf_slice(body, size));
     }
@@ -348,9 +348,9 @@ static void classify_http(struct reader *reader, const char *head, const uint8_t
 /* Returns the Content-Length, or -1 if there is none. */
 static long body_size_of(const char *head)
 {
-    for (const char *at = strchr(head, '\n'); at != NULL; at = strchr(at + 1, '\n')) {
+    for (const char *at = strchr(head, '\n'); at != nullptr; at = strchr(at + 1, '\n')) {
         if (strncasecmp(at + 1, "content-length:", 15) == 0) {
-            return strtol(at + 16, NULL, 10);
+            return strtol(at + 16, nullptr, 10);
         }
     }
     return -1;
@@ -360,7 +360,7 @@ static long body_size_of(const char *head)
 static ptrdiff_t read_http(struct reader *reader, const uint8_t *at, size_t size)
 {
     const uint8_t *end = memmem(at, size < HTTP_HEAD_MAX ? size : HTTP_HEAD_MAX, "\r\n\r\n", 4);
-    if (end == NULL) {
+    if (end == nullptr) {
         return size < HTTP_HEAD_MAX
                    ? 0
                    : rf_error_set(reader->err, RF_EMALFORMED,
@@ -394,7 +394,7 @@ ptrdiff_t rf_bench_replies_read(const struct rf_bench_workload *workload,
     bool is_http = protocol == RF_BENCH_REGISTRY_HTTP || protocol == RF_BENCH_NGINX;
     size_t at = 0;
     while (at < size) {
-        if (oracle != NULL && !is_http && workload->config.keys_per_request == 1) {
+        if (oracle != nullptr && !is_http && workload->config.keys_per_request == 1) {
             at += is_wire ? skip_right_matches(&reader, data + at, size - at)
                           : skip_right_values(&reader, data + at, size - at);
         }

@@ -34,7 +34,7 @@ void rf_bench_series_add(struct rf_bench_series *series, uint32_t second, uint64
 {
     RF_ASSERT(second < series->count);
     (void)pthread_mutex_lock(&series->mutex);
-    if (series->latencies[second] == NULL) {
+    if (series->latencies[second] == nullptr) {
         series->latencies[second] =
             RF_MUST(aligned_alloc(_Alignof(struct rf_histogram), sizeof(*latencies)));
         rf_histogram_clear(series->latencies[second]);
@@ -50,11 +50,11 @@ void rf_bench_series_close(struct rf_bench_series *series, uint32_t end, uint64_
     for (uint32_t i = series->closed_count; i < end && i < count; i++) {
         struct bench_second *second = &series->seconds[i];
         second->duration_ns = i + 1 < count ? RF_S : duration_ns - i * RF_S;
-        if (series->latencies[i] != NULL) {
+        if (series->latencies[i] != nullptr) {
             second->p99_ns = rf_histogram_quantile_ns(series->latencies[i], 990000);
             second->max_ns = rf_histogram_max_ns(series->latencies[i]);
             free(series->latencies[i]);
-            series->latencies[i] = NULL;
+            series->latencies[i] = nullptr;
         }
         series->closed_count++;
     }

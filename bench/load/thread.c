@@ -121,11 +121,11 @@ static size_t write_requests(struct loop *loop, uint32_t index, uint32_t count,
                              const uint8_t **ret_data)
 {
     const struct connection *connection = &loop->connections[index];
-    if (connection->grpc == NULL) {
+    if (connection->grpc == nullptr) {
         *ret_data = rf_bench_request(loop->workload, connection->send_position);
         return (size_t)count * loop->workload->request_size;
     }
-    struct rf_error err = {0};
+    struct rf_error err = {};
     ptrdiff_t size =
         rf_bench_grpc_write(connection->grpc, connection->send_position, count, ret_data, &err);
     if (size < 0) {
@@ -150,7 +150,7 @@ static void send_due(struct loop *loop, uint32_t index, uint64_t now_ns)
         if (loop->config->rate > 0 && count > 0) {
             note_send_delay(loop, connection, now_ns);
         }
-        const uint8_t *data = NULL;
+        const uint8_t *data = nullptr;
         size_t size = write_requests(loop, index, (uint32_t)count, &data);
         connection->sent += count;
         connection->send_position += (uint32_t)count;
@@ -165,7 +165,7 @@ static void send_due(struct loop *loop, uint32_t index, uint64_t now_ns)
         }
         const struct rf_slice bytes =
             rf_bench_channel_encrypt(&loop->thread->channels[index], rf_slice(data, size));
-        if (bytes.data == NULL) {
+        if (bytes.data == nullptr) {
             lose(loop, index, "cannot encrypt");
             return;
         }
@@ -278,11 +278,11 @@ static size_t read_replies(struct loop *loop, uint32_t index, const uint8_t *dat
 {
     struct connection *connection = &loop->connections[index];
     struct rf_bench_totals *totals = &loop->thread->totals;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     uint64_t before = totals->answered;
     const uint64_t doubtful_before = totals->doubtful;
     ptrdiff_t used =
-        connection->grpc != NULL
+        connection->grpc != nullptr
             ? rf_bench_grpc_read(connection->grpc, loop->oracle, data, size, totals, &err)
             : rf_bench_replies_read(loop->workload, loop->oracle, &connection->position,
                                     connection->sent - connection->answered, data, size, totals,
@@ -315,8 +315,8 @@ static bool keep_input(struct connection *connection, const uint8_t *data, size_
     }
     size_t needed = connection->input_size + size;
     if (needed > connection->input_max) {
-        uint8_t *larger = needed <= INPUT_MAX ? realloc(connection->input, needed) : NULL;
-        if (larger == NULL) {
+        uint8_t *larger = needed <= INPUT_MAX ? realloc(connection->input, needed) : nullptr;
+        if (larger == nullptr) {
             return false;
         }
         connection->input = larger;
@@ -370,7 +370,7 @@ static void on_received(struct loop *loop, uint32_t index, const uint8_t *data, 
         return;
     }
     loop->counts.bytes_received += size;
-    if (loop->thread->channels[index].ssl != NULL) {
+    if (loop->thread->channels[index].ssl != nullptr) {
         take_records(loop, index, rf_slice(data, size));
     } else {
         take_plaintext(loop, index, data, size);
@@ -593,7 +593,7 @@ static int set_up_grpc(struct loop *loop)
 {
     for (uint32_t i = 0; i < loop->thread->connections_count; i++) {
         loop->connections[i].grpc = rf_bench_grpc_new(loop->workload, loop->config->depth);
-        if (loop->connections[i].grpc == NULL) {
+        if (loop->connections[i].grpc == nullptr) {
             return rf_error_set(&loop->thread->err, -ENOMEM, "gRPC connections: out of memory");
         }
     }
@@ -615,7 +615,7 @@ static int set_up(struct loop *loop)
     loop->connections = calloc(count, sizeof(*loop->connections));
     loop->dirty = calloc(count, sizeof(*loop->dirty));
     loop->batches = calloc(count * places, sizeof(*loop->batches));
-    if (loop->connections == NULL || loop->dirty == NULL || loop->batches == NULL) {
+    if (loop->connections == nullptr || loop->dirty == nullptr || loop->batches == nullptr) {
         return rf_error_set(&thread->err, -ENOMEM, "%u connections: out of memory", count);
     }
     int code = rf_bench_io_new(config->engine, count, config->busy_poll, &loop->io, &thread->err);
@@ -635,7 +635,7 @@ static int set_up(struct loop *loop)
 static void tear_down(struct loop *loop)
 {
     rf_bench_io_free(loop->io);
-    for (uint32_t i = 0; loop->connections != NULL && i < loop->thread->connections_count; i++) {
+    for (uint32_t i = 0; loop->connections != nullptr && i < loop->thread->connections_count; i++) {
         free(loop->connections[i].input);
         rf_bench_grpc_free(loop->connections[i].grpc);
     }
@@ -686,5 +686,5 @@ void *rf_bench_thread_run(void *argument)
     }
     atomic_fetch_add(&shared->ended_count, 1);
     tear_down(&loop);
-    return NULL;
+    return nullptr;
 }

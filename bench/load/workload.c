@@ -17,14 +17,14 @@ enum { ESCAPED_SIZE = 3 * RF_NAME_SIZE_MAX + 1, GRPC_PREFIX_SIZE = 5 };
 
 const char *const rf_bench_protocol_names[] = {
     "registry", "ceiling",       "redis", "memcached", "registry-grpc",
-    "grpc-go",  "registry-http", "nginx", NULL,
+    "grpc-go",  "registry-http", "nginx", nullptr,
 };
 
 const char *rf_bench_authorization(const struct rf_credentials *credentials,
                                    char text[RF_BENCH_AUTHORIZATION_SIZE])
 {
     text[0] = '\0';
-    if (credentials != NULL && credentials->token[0] != '\0') {
+    if (credentials != nullptr && credentials->token[0] != '\0') {
         (void)snprintf(text, RF_BENCH_AUTHORIZATION_SIZE, "Bearer %s", credentials->token);
     }
     return text;
@@ -88,7 +88,7 @@ int rf_bench_draw_zipf(uint32_t *draws, size_t draws_count, uint32_t keys_count,
                        uint64_t seed, struct rf_error *err)
 {
     double *cumulated = malloc(keys_count * sizeof(*cumulated));
-    if (cumulated == NULL) {
+    if (cumulated == nullptr) {
         return rf_error_set(err, -ENOMEM, "weights of %u keys: out of memory", keys_count);
     }
     double sum = 0;
@@ -136,7 +136,7 @@ static size_t encode_get(uint8_t *out, size_t out_size,
     char before[ESCAPED_SIZE + 32];
     (void)snprintf(before, sizeof(before), "GET /v1/match/%s/", escape(group, escaped));
     char query[ESCAPED_SIZE + 32] = "";
-    if (config->zone != NULL) {
+    if (config->zone != nullptr) {
         (void)snprintf(query, sizeof(query), "?zone=%s%s", escape(config->zone, escaped),
                        config->spread ? "&spread=true" : "");
     } else if (config->spread) {
@@ -187,7 +187,7 @@ size_t rf_bench_grpc_add_options(uint8_t *message, size_t size, const char *zone
 {
     enum { ZONE_FIELD = 5, FLAG_FIELD = 6 };
     uint8_t *at = message + size;
-    if (zone != NULL && zone[0] != '\0') {
+    if (zone != nullptr && zone[0] != '\0') {
         at = write_text_field(at, ZONE_FIELD, zone);
     }
     if (flag) {
@@ -208,8 +208,9 @@ static size_t encode_call(uint8_t *out, const struct rf_bench_workload_config *c
 
 static struct rf_match_options options_of(const struct rf_bench_workload_config *config)
 {
-    return (struct rf_match_options){
-        .zone = rf_slice_text(config->zone != NULL ? config->zone : ""), .spread = config->spread};
+    return (struct rf_match_options){.zone =
+                                         rf_slice_text(config->zone != nullptr ? config->zone : ""),
+                                     .spread = config->spread};
 }
 
 static size_t encode_match_with(uint8_t *out, size_t out_size, uint32_t position, const char *group,
@@ -332,7 +333,7 @@ int rf_bench_workload_init(struct rf_bench_workload *workload,
     workload->requests = malloc(requests_size + 1); /* the text encoders append a NUL */
     workload->draws =
         malloc((size_t)workload->requests_count * per_request * sizeof(*workload->draws));
-    if (workload->requests == NULL || workload->draws == NULL) {
+    if (workload->requests == nullptr || workload->draws == nullptr) {
         code = rf_error_set(err, -ENOMEM, "%u requests: out of memory", workload->requests_count);
     }
     if (code == 0) {
@@ -354,6 +355,6 @@ void rf_bench_workload_fini(struct rf_bench_workload *workload)
 {
     free(workload->requests);
     free(workload->draws);
-    workload->requests = NULL;
-    workload->draws = NULL;
+    workload->requests = nullptr;
+    workload->draws = nullptr;
 }

@@ -68,7 +68,7 @@ struct rf_bench_workload_config {
 /* Whether the lookups have a zone or are spread, which changes their requests and replies. */
 static inline bool rf_bench_has_options(const struct rf_bench_workload_config *config)
 {
-    return config->zone != NULL || config->spread;
+    return config->zone != nullptr || config->spread;
 }
 
 /* The value of the header Authorization, or an empty text if there is no token. */

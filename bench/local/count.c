@@ -20,7 +20,7 @@
 struct local_counts local_count(void (*run)(void *user), void *user)
 {
     run(user);
-    return (struct local_counts){0};
+    return (struct local_counts){};
 }
 
 #else
@@ -62,7 +62,7 @@ int posix_memalign(void **ret, size_t alignment, size_t size)
 {
     allocations++;
     *ret = __libc_memalign(alignment, size);
-    return *ret == NULL ? ENOMEM : 0;
+    return *ret == nullptr ? ENOMEM : 0;
 }
 
 struct task {
@@ -109,7 +109,7 @@ static void *run_task(void *argument)
     free(block);
     if (!trap_system_calls()) {
         task->run(task->user);
-        return NULL;
+        return nullptr;
     }
     system_calls = 0;
     allocations = 0;
@@ -123,7 +123,7 @@ static void *run_task(void *argument)
     task->counts = (struct local_counts){
         .is_counted = true, .system_calls = system_calls, .allocations = allocations};
     (void)syscall(SYS_exit, 0); /* returning would make other system calls */
-    return NULL;
+    return nullptr;
 }
 
 struct local_counts local_count(void (*run)(void *user), void *user)
@@ -131,11 +131,11 @@ struct local_counts local_count(void (*run)(void *user), void *user)
     struct task task = {.run = run, .user = user};
     struct sigaction action = {.sa_sigaction = on_system_call, .sa_flags = SA_SIGINFO};
     pthread_t thread;
-    (void)sigaction(SIGSYS, &action, NULL); /* cannot fail for a signal that can be caught */
-    if (pthread_create(&thread, NULL, run_task, &task) != 0) {
-        return (struct local_counts){0};
+    (void)sigaction(SIGSYS, &action, nullptr); /* cannot fail for a signal that can be caught */
+    if (pthread_create(&thread, nullptr, run_task, &task) != 0) {
+        return (struct local_counts){};
     }
-    (void)pthread_join(thread, NULL);
+    (void)pthread_join(thread, nullptr);
     return task.counts;
 }
 

@@ -78,7 +78,7 @@ static int build(struct local_feed *feed, struct rf_error *err)
 {
     char (*ids)[ID_SIZE] = calloc(feed->members_count, sizeof(ids[0]));
     struct rf_ring_member *members = calloc(feed->members_count, sizeof(members[0]));
-    if (ids == NULL || members == NULL) {
+    if (ids == nullptr || members == nullptr) {
         free(members);
         free(ids);
         return rf_error_set(err, -ENOMEM, "%u members: out of memory", feed->members_count);
@@ -107,7 +107,7 @@ int local_feed_init(struct local_feed *feed, uint32_t members_count, uint32_t re
         .version = 1,
         .frame = malloc(RF_WIRE_PAGE_SIZE_MAX),
     };
-    if (feed->frame == NULL || rf_replica_new(group, &feed->replica, NULL) < 0) {
+    if (feed->frame == nullptr || rf_replica_new(group, &feed->replica, nullptr) < 0) {
         return rf_error_set(err, -ENOMEM, "%u members: out of memory", members_count);
     }
     rf_replica_connected(feed->replica, "bench");
@@ -166,22 +166,23 @@ static void *run(void *argument)
         atomic_fetch_add(&feed->updates_count, 1);
         next_ns += (uint64_t)feed->interval_ms * RF_MS;
     }
-    return NULL;
+    return nullptr;
 }
 
 int local_feed_start(struct local_feed *feed, struct rf_error *err)
 {
     atomic_store(&feed->is_over, false);
-    int code = pthread_create(&feed->thread, NULL, run, feed);
+    int code = pthread_create(&feed->thread, nullptr, run, feed);
     return code == 0 ? 0 : rf_error_set(err, -code, "cannot start a thread");
 }
 
 int local_feed_stop(struct local_feed *feed, struct rf_error *err)
 {
     atomic_store(&feed->is_over, true);
-    (void)pthread_join(feed->thread, NULL); /* cannot fail */
+    (void)pthread_join(feed->thread, nullptr); /* cannot fail */
     if (feed->code < 0) {
-        return rf_error_prefix(err == NULL ? NULL : (*err = feed->err, err), feed->code, "update");
+        return rf_error_prefix(err == nullptr ? nullptr : (*err = feed->err, err), feed->code,
+                               "update");
     }
     return 0;
 }

@@ -95,7 +95,7 @@ static void run_call(struct worker *worker, size_t count)
     struct regfast_owner owner;
     for (size_t i = 0; i < count; i++) {
         const uint64_t key[2] = {worker->next_key + i, key_tail};
-        worker->sum += (uint64_t)regfast_local_match(NULL, key, sizeof(key), &owner);
+        worker->sum += (uint64_t)regfast_local_match(nullptr, key, sizeof(key), &owner);
     }
 }
 
@@ -219,7 +219,7 @@ static void run_timed(void *argument)
 static void *run_timed_thread(void *argument)
 {
     run_timed(argument);
-    return NULL;
+    return nullptr;
 }
 
 static volatile uint64_t sink; /* keeps the compiler from eliminating the sum */
@@ -239,11 +239,11 @@ static int run_case(const struct local_feed *feed, enum case_id id, uint64_t *ne
             .duration_ns = duration_ns,
         };
         *next_key += (uint64_t)1 << 40; /* more keys than a run uses */
-        code = -pthread_create(&timed[started].thread, NULL, run_timed_thread, &timed[started]);
+        code = -pthread_create(&timed[started].thread, nullptr, run_timed_thread, &timed[started]);
     }
     started -= code < 0;
     for (size_t i = 0; i < started; i++) {
-        (void)pthread_join(timed[i].thread, NULL); /* cannot fail */
+        (void)pthread_join(timed[i].thread, nullptr); /* cannot fail */
         sink = timed[i].worker.sum;
         result.ns += timed[i].cpu_ns / (double)timed[i].lookups / (double)started;
         result.per_second += (double)timed[i].lookups * 1e9 / timed[i].elapsed_ns;
@@ -288,7 +288,7 @@ static int measure_rounds(struct local_feed *feed, const struct set *set, const 
     int code = 0;
     for (size_t i = 0; code == 0 && i < plan->rounds * CASES_COUNT; i++) {
         const enum case_id id = (enum case_id)(i % CASES_COUNT);
-        struct result result = {0};
+        struct result result = {};
         rf_bench_micro_progress(results->set, "case", i + 1, plan->rounds * CASES_COUNT);
         rf_replica_tidy(feed->replica, rf_clock_ns()); /* lets it build the table */
         while (rf_replica_is_building(feed->replica)) {
@@ -300,7 +300,7 @@ static int measure_rounds(struct local_feed *feed, const struct set *set, const 
         if (code == 0) {
             code = run_case(feed, id, &next_key, readers, duration_ns, &result, err);
             if (cases[id].has_updates) {
-                int stopped = local_feed_stop(feed, code == 0 ? err : NULL);
+                int stopped = local_feed_stop(feed, code == 0 ? err : nullptr);
                 if (code >= 0) {
                     code = stopped;
                 }
@@ -347,8 +347,8 @@ static int measure_set(const struct set *set, const struct plan *plan, struct re
                        struct rf_error *err)
 {
     struct local_feed feed;
-    struct regfast_reader *readers[THREADS_MAX] = {NULL};
-    *results = (struct results){0};
+    struct regfast_reader *readers[THREADS_MAX] = {nullptr};
+    *results = (struct results){};
     (void)snprintf(results->set, sizeof(results->set), "%u x %u", set->members, set->replicas);
     rf_bench_micro_progress(results->set, "build", 1, 1);
     int code = local_feed_init(&feed, set->members, set->replicas, set->interval_ms, err);

@@ -24,7 +24,7 @@ const char *rf_bench_plain_text(const char *text, char *ret_text, size_t size)
 bool rf_bench_read_text(const char *path, char *ret_text, size_t size)
 {
     FILE *file = fopen(path, "re");
-    if (file == NULL) {
+    if (file == nullptr) {
         return false;
     }
     const size_t used = fread(ret_text, 1, size - 1, file);
@@ -37,10 +37,11 @@ bool rf_bench_read_text(const char *path, char *ret_text, size_t size)
 static void read_cpu_model(char *cpu, size_t size)
 {
     char text[4096]; /* the model is among the first lines */
-    char *line =
-        rf_bench_read_text("/proc/cpuinfo", text, sizeof(text)) ? strstr(text, "model name") : NULL;
-    char *model = line != NULL ? strstr(line, ": ") : NULL;
-    if (model != NULL) {
+    char *line = rf_bench_read_text("/proc/cpuinfo", text, sizeof(text))
+                     ? strstr(text, "model name")
+                     : nullptr;
+    char *model = line != nullptr ? strstr(line, ": ") : nullptr;
+    if (model != nullptr) {
         model[strcspn(model, "\n")] = '\0';
         (void)rf_bench_plain_text(model + 2, cpu, size);
     }
@@ -55,7 +56,7 @@ json_t *rf_bench_environment_json(void)
 #endif
     const long online = sysconf(_SC_NPROCESSORS_ONLN);
     char cpu[128], kernel[128];
-    struct utsname names = {0};
+    struct utsname names = {};
     (void)uname(&names); /* fails only for a bad pointer */
     (void)snprintf(kernel, sizeof(kernel), "%.32s %.80s", names.sysname, names.release);
     (void)snprintf(cpu, sizeof(cpu), "%.32s CPU", names.machine);

@@ -40,7 +40,7 @@ static json_t *quantiles_json(const struct rf_histogram *latencies)
         const uint32_t ppm = (uint32_t)lround(RF_HISTOGRAM_PPM * (1 - 1 / inverse));
         if (json_array_append_new(array, json_real(rf_bench_quantile_us(latencies, ppm))) < 0) {
             json_decref(array);
-            return NULL;
+            return nullptr;
         }
     }
     return array;
@@ -138,7 +138,7 @@ json_t *rf_bench_result_json(const struct bench_result *result)
         "idle_before_kib", kib_if(has_idle, idle->before_size),
         "idle_kib", kib_if(has_idle, idle->with_size),
         "idle_bytes_each", has_idle ? json_real(growth / idle->connections) : json_null(),
-        "tls", is_tls ? result->tls : NULL,
+        "tls", is_tls ? result->tls : nullptr,
 
         "zone", result->zone,
         "spread", (int)result->spread,
@@ -161,7 +161,7 @@ static int spawn_with_input(const char *const argv[], int input, pid_t *ret_pid)
     if (error == 0) {
         error = posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
         if (error == 0) {
-            error = posix_spawn(ret_pid, argv[0], &actions, NULL, (char *const *)argv, environ);
+            error = posix_spawn(ret_pid, argv[0], &actions, nullptr, (char *const *)argv, environ);
         }
         (void)posix_spawn_file_actions_destroy(&actions);
     }
@@ -171,9 +171,10 @@ static int spawn_with_input(const char *const argv[], int input, pid_t *ret_pid)
 bool rf_bench_report_run(const char *script, const char *kind, const char *format, const char *plot,
                          const json_t *report)
 {
-    const char *const argv[] = {script, kind, format, plot, NULL};
+    const char *const argv[] = {script, kind, format, plot, nullptr};
     const int input = memfd_create("report", MFD_CLOEXEC);
-    const bool is_written = input >= 0 && (report == NULL || json_dumpfd(report, input, 0) == 0) &&
+    const bool is_written = input >= 0 &&
+                            (report == nullptr || json_dumpfd(report, input, 0) == 0) &&
                             lseek(input, 0, SEEK_SET) == 0;
     pid_t pid = -1;
     (void)fflush(stdout); /* the script writes to the same file */

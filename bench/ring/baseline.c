@@ -11,9 +11,9 @@ enum { HUGE_PAGE_SIZE = 2 * 1024 * 1024, CACHE_LINE_SIZE = 64 };
 void *baseline_alloc(size_t size)
 {
     bool is_huge = size >= (size_t)2 * HUGE_PAGE_SIZE;
-    void *block = NULL;
+    void *block = nullptr;
     if (posix_memalign(&block, is_huge ? HUGE_PAGE_SIZE : CACHE_LINE_SIZE, size) != 0) {
-        return NULL;
+        return nullptr;
     }
     if (is_huge) {
         (void)madvise(block, size, MADV_HUGEPAGE); /* the same advice as for a ring */
@@ -51,7 +51,7 @@ static int place_points(struct baseline *baseline, const struct rf_ring_member *
     size_t at = 0;
     for (size_t i = 0; i < members_count; i++) {
         uint64_t *points = malloc(members[i].replicas * sizeof(points[0]));
-        if (points == NULL) {
+        if (points == nullptr) {
             return -ENOMEM;
         }
         rf_placement_points(RF_PLACEMENT_V2, members[i].id, 0, members[i].replicas, points);
@@ -83,8 +83,8 @@ int baseline_init(struct baseline *baseline, const struct rf_ring_member *member
         .starts = baseline_alloc(((size_t)1 << bits) * sizeof(baseline->starts[0])),
         .shift = 64 - bits,
     };
-    if (baseline->hashes == NULL || baseline->owners == NULL || baseline->pairs == NULL ||
-        baseline->starts == NULL || place_points(baseline, members, members_count) < 0) {
+    if (baseline->hashes == nullptr || baseline->owners == nullptr || baseline->pairs == nullptr ||
+        baseline->starts == nullptr || place_points(baseline, members, members_count) < 0) {
         baseline_fini(baseline);
         return rf_error_set(err, -ENOMEM, "%zu points to compare with: out of memory", count);
     }
@@ -105,7 +105,7 @@ void baseline_fini(struct baseline *baseline)
     free(baseline->owners);
     free(baseline->pairs);
     free(baseline->starts);
-    *baseline = (struct baseline){0};
+    *baseline = (struct baseline){};
 }
 
 size_t baseline_binary_size(const struct baseline *baseline)
@@ -123,7 +123,7 @@ int baseline_max_over_mean(const struct baseline *baseline, size_t members_count
                            struct rf_error *err)
 {
     double *shares = calloc(members_count, sizeof(shares[0]));
-    if (shares == NULL) {
+    if (shares == nullptr) {
         return rf_error_set(err, -ENOMEM, "shares of %zu members: out of memory", members_count);
     }
     uint64_t before = baseline->hashes[baseline->points_count - 1];

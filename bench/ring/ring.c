@@ -141,11 +141,11 @@ static const struct {
     const char *name;
     run_function *run_single, *run_batch;
 } methods[METHODS_COUNT] = {
-    [METHOD_HASH] = {"hash", run_hash, NULL},
-    [METHOD_BINARY] = {"binary", run_binary, NULL},
-    [METHOD_INDEX] = {"index", run_index, NULL},
+    [METHOD_HASH] = {"hash", run_hash, nullptr},
+    [METHOD_BINARY] = {"binary", run_binary, nullptr},
+    [METHOD_INDEX] = {"index", run_index, nullptr},
     [METHOD_LINE] = {"line", run_line, run_line_batch},
-    [METHOD_EXCEPTIONS] = {"except", run_exceptions, NULL},
+    [METHOD_EXCEPTIONS] = {"except", run_exceptions, nullptr},
 };
 
 /* Marks a column that does not apply. NAN itself is a float. */
@@ -181,7 +181,7 @@ static double time_run(run_function *run, struct subject *subject, size_t count)
 /* The 99.99th percentile of lookups that are timed one by one, with one reading of the clock. */
 static double time_tail(struct subject *subject, size_t count)
 {
-    uint32_t counts[TAIL_NS_MAX + 1] = {0};
+    uint32_t counts[TAIL_NS_MAX + 1] = {};
     for (size_t i = 0; i < count; i++) {
         const uint64_t start_ns = rf_clock_ns();
         sink = run_line(subject, subject->next_key++, 1);
@@ -228,7 +228,7 @@ static void measure_lookups(struct subject *subject, const char *set, const stru
         rf_bench_micro_progress(set, "round", round + 1, plan->rounds);
         for (size_t m = 0; m < METHODS_COUNT; m++) {
             single[m][round] = time_run(methods[m].run_single, subject, plan->lookups);
-            if (methods[m].run_batch != NULL) {
+            if (methods[m].run_batch != nullptr) {
                 batch[m][round] = time_run(methods[m].run_batch, subject, plan->lookups);
             }
         }
@@ -238,7 +238,7 @@ static void measure_lookups(struct subject *subject, const char *set, const stru
     for (size_t m = 0; m < METHODS_COUNT; m++) {
         results[m].ns_single = rf_bench_micro_median(single[m], plan->rounds);
         results[m].ns_batch =
-            methods[m].run_batch != NULL ? rf_bench_micro_median(batch[m], plan->rounds) : none;
+            methods[m].run_batch != nullptr ? rf_bench_micro_median(batch[m], plan->rounds) : none;
     }
 }
 
@@ -247,9 +247,9 @@ static int patch_twice(struct rf_ring **ring, const struct rf_ring_member *added
                        struct rf_error *err)
 {
     for (size_t step = 0; step < 2; step++) {
-        struct rf_ring *next = NULL;
-        const int code = rf_ring_patch(*ring, slot, step == 0 && added == NULL, added,
-                                       step == 0 && added != NULL, slot, &next, err);
+        struct rf_ring *next = nullptr;
+        const int code = rf_ring_patch(*ring, slot, step == 0 && added == nullptr, added,
+                                       step == 0 && added != nullptr, slot, &next, err);
         if (code < 0) {
             return code;
         }
@@ -275,11 +275,11 @@ static int time_add(struct rf_ring **ring, struct group group, double *ret_ms, s
     int code = patch_twice(ring, &added, &slot, err);
     *ret_ms = (now_ns() - start_ns) / 1e6;
     if (code == 0) {
-        code = patch_twice(ring, NULL, &slot, err);
+        code = patch_twice(ring, nullptr, &slot, err);
     }
     if (code == -EAGAIN) {
         rf_ring_free(*ring);
-        *ring = NULL;
+        *ring = nullptr;
         code = rf_ring_build(RF_PLACEMENT_V2, group.members, group.count, ring, err);
         *ret_ms = (now_ns() - start_ns) / 1e6;
     }
@@ -303,9 +303,9 @@ static int measure_add(struct rf_ring **ring, struct group group, const char *se
     double memcpy_ms[ROUNDS_MAX];
     const size_t size = rf_ring_size(*ring);
     int code = time_add(ring, group, &add_ms[0], err); /* warms up */
-    char *source = code == 0 ? baseline_alloc(size) : NULL;
-    char *copy = code == 0 ? baseline_alloc(size) : NULL;
-    if (code == 0 && (source == NULL || copy == NULL)) {
+    char *source = code == 0 ? baseline_alloc(size) : nullptr;
+    char *copy = code == 0 ? baseline_alloc(size) : nullptr;
+    if (code == 0 && (source == nullptr || copy == nullptr)) {
         code = rf_error_set(err, -ENOMEM, "%zu bytes: out of memory", size);
     }
     if (code == 0) {
@@ -370,11 +370,11 @@ static int build_with_exceptions(struct subject *subject, struct rf_ring_member 
     }
     for (size_t i = 0; i < count; i++) {
         members[i].disabled_points = disabled;
-        members[i].pins = i < PINS ? rf_pins_set_last(pins[i], 0, hash_of(i)) : NULL;
+        members[i].pins = i < PINS ? rf_pins_set_last(pins[i], 0, hash_of(i)) : nullptr;
     }
     const int code = rf_ring_build(RF_PLACEMENT_V2, members, count, &subject->with_exceptions, err);
     for (size_t i = 0; i < count; i++) {
-        members[i].disabled_points = members[i].pins = NULL;
+        members[i].disabled_points = members[i].pins = nullptr;
     }
     return code;
 }
@@ -387,11 +387,11 @@ static int measure_set(uint32_t members_count, uint32_t replicas, const struct p
     for (size_t m = 0; m < METHODS_COUNT; m++) {
         results[m] = (struct result){none, none, none, none, none, none, none, none};
     }
-    struct subject subject = {0};
+    struct subject subject = {};
     char (*ids)[ID_SIZE] = calloc(members_count, sizeof(ids[0]));
     struct rf_ring_member *members = calloc(members_count, sizeof(members[0]));
     int code = 0;
-    if (ids == NULL || members == NULL) {
+    if (ids == nullptr || members == nullptr) {
         code = rf_error_set(err, -ENOMEM, "%u members: out of memory", members_count);
     }
     for (uint32_t i = 0; code == 0 && i < members_count; i++) {

@@ -53,7 +53,7 @@ void rf_bench_cluster_start(struct rf_bench_cluster *cluster, const char *parent
     cluster->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     (void)snprintf(cluster->directory, sizeof(cluster->directory), "%s/regfast-bench-XXXXXX",
                    parent);
-    if (cluster->epoll_fd < 0 || mkdtemp(cluster->directory) == NULL) {
+    if (cluster->epoll_fd < 0 || mkdtemp(cluster->directory) == nullptr) {
         cluster->directory[0] = '\0';
         rf_bench_cluster_fail(cluster, -errno, "a directory in %s: %s; set another with -data-dir",
                               parent, rf_strerror(-errno));
@@ -68,14 +68,14 @@ void rf_bench_cluster_spawn(struct rf_bench_cluster *cluster, size_t node,
     char directory[PATH_MAX + 16], arguments[512];
     (void)snprintf(directory, sizeof(directory), "%s/%zu", cluster->directory, node);
     (void)snprintf(arguments, sizeof(arguments), "%s",
-                   cluster->arguments != NULL ? cluster->arguments : "");
+                   cluster->arguments != nullptr ? cluster->arguments : "");
     const char *argv[ARGUMENTS_MAX + 1] = {cluster->program, "--data-dir", directory};
     size_t count = 3;
-    for (size_t i = 0; options[i] != NULL; i++) {
+    for (size_t i = 0; options[i] != nullptr; i++) {
         argv[count++] = options[i];
     }
     char *rest = arguments;
-    for (char *word = strsep(&rest, " "); word != NULL; word = strsep(&rest, " ")) {
+    for (char *word = strsep(&rest, " "); word != nullptr; word = strsep(&rest, " ")) {
         if (*word != '\0' && count < ARGUMENTS_MAX) {
             argv[count++] = word;
         }
@@ -164,7 +164,7 @@ void rf_bench_cluster_add_leases(struct rf_bench_cluster *cluster, uint32_t coun
     const uint32_t holders_count = per_node * RF_BENCH_NODES;
     cluster->leases = calloc(count, sizeof(cluster->leases[0]));
     cluster->holders = calloc(holders_count, sizeof(cluster->holders[0]));
-    if (cluster->leases == NULL || cluster->holders == NULL) {
+    if (cluster->leases == nullptr || cluster->holders == nullptr) {
         rf_bench_cluster_fail(cluster, -ENOMEM, "%u leases: out of memory", count);
         return;
     }
@@ -192,7 +192,7 @@ struct rf_bench_link *rf_bench_cluster_holder(struct rf_bench_cluster *cluster,
 void rf_bench_cluster_write(struct rf_bench_cluster *cluster, struct rf_bench_lease *member)
 {
     struct rf_bench_link *link = rf_bench_cluster_holder(cluster, member);
-    if (link->cluster == NULL) {
+    if (link->cluster == nullptr) {
         rf_bench_link_open(link, cluster, (member->number - 1) % RF_BENCH_NODES);
     }
     (void)rf_bench_link_await(link);
@@ -306,7 +306,7 @@ void rf_bench_cluster_notify(struct rf_bench_cluster *cluster, uint64_t watcher,
     char text[RF_BENCH_NAME_SIZE];
     (void)snprintf(text, sizeof(text), "%.*s", (int)addr.size, (const char *)addr.data);
     const char *colon = strchr(text, ':');
-    const uint32_t port = colon != NULL ? (uint32_t)strtoul(colon + 1, NULL, 10) : 1;
+    const uint32_t port = colon != nullptr ? (uint32_t)strtoul(colon + 1, nullptr, 10) : 1;
     uint32_t *known = &cluster->ports[watcher];
     if (port > *known) {
         cluster->reached_count += *known < cluster->awaited_port && port >= cluster->awaited_port;
@@ -344,16 +344,16 @@ void rf_bench_link_open(struct rf_bench_link *link, struct rf_bench_cluster *clu
 
 void rf_bench_link_close(struct rf_bench_link *link)
 {
-    if (link->cluster != NULL && link->fd >= 0) {
+    if (link->cluster != nullptr && link->fd >= 0) {
         /* A child that has not called exec yet may still share the socket. */
-        (void)epoll_ctl(link->cluster->epoll_fd, EPOLL_CTL_DEL, link->fd, NULL);
+        (void)epoll_ctl(link->cluster->epoll_fd, EPOLL_CTL_DEL, link->fd, nullptr);
         (void)close(link->fd);
     }
-    if (link->cluster != NULL && link->session != NULL) {
+    if (link->cluster != nullptr && link->session != nullptr) {
         link->cluster->system->close(link);
     }
     free(link->input);
-    *link = (struct rf_bench_link){0};
+    *link = (struct rf_bench_link){};
 }
 
 void rf_bench_link_send(struct rf_bench_link *link, const void *data, size_t size)
@@ -369,7 +369,7 @@ void rf_bench_link_split(struct rf_bench_link *link, struct rf_slice data,
 {
     const size_t size = link->input_size + data.size;
     uint8_t *input = realloc(link->input, size + 1);
-    if (input == NULL) {
+    if (input == nullptr) {
         rf_bench_cluster_fail(link->cluster, -ENOMEM, "%zu bytes of input: out of memory", size);
         return;
     }
@@ -388,9 +388,9 @@ void rf_bench_link_finish(struct rf_bench_link *link, uint64_t answer)
     if (answer != link->answer) { /* polling for a value that stays the same is no progress */
         link->cluster->progress_ns = rf_clock_ns();
     }
-    if (link->member != NULL) {
+    if (link->member != nullptr) {
         link->member->stored_ns = rf_clock_ns();
-        link->member = NULL;
+        link->member = nullptr;
         link->cluster->writes_count--;
     }
     link->is_busy = false;

@@ -128,8 +128,8 @@ static void submit(struct rf_bench_link *link, struct call *call)
     call->sent_size = 0;
     session->status = -1;
     session->message[0] = '\0';
-    call->stream = nghttp2_submit_request(session->http2, NULL, fields,
-                                          sizeof(fields) / sizeof(fields[0]), &body, NULL);
+    call->stream = nghttp2_submit_request(session->http2, nullptr, fields,
+                                          sizeof(fields) / sizeof(fields[0]), &body, nullptr);
     if (call->stream < 0) {
         rf_bench_cluster_fail(link->cluster, -EIO, "HTTP/2: %s", nghttp2_strerror(call->stream));
     }
@@ -139,7 +139,7 @@ static void submit(struct rf_bench_link *link, struct call *call)
 static void prepare(struct call *call, enum method method, const ProtobufCMessage *message)
 {
     const size_t size =
-        message != NULL ? protobuf_c_message_pack(message, call->request + PREFIX_SIZE) : 0;
+        message != nullptr ? protobuf_c_message_pack(message, call->request + PREFIX_SIZE) : 0;
     rf_store_be32(call->request + 1, (uint32_t)size);
     call->request_size = PREFIX_SIZE + size;
     call->sent_size = 0;
@@ -252,7 +252,7 @@ static void take_events(struct rf_bench_link *link, const Etcd__WatchReply *repl
     rf_bench_cluster_notify(link->cluster, watcher, rf_slice("", 0));
     for (size_t i = 0; i < reply->n_events; i++) {
         const Etcd__Pair *pair = reply->events[i]->pair;
-        if (pair != NULL) {
+        if (pair != nullptr) {
             rf_bench_cluster_notify(link->cluster, watcher, rf_slice_text(pair->value));
         }
     }
@@ -261,7 +261,7 @@ static void take_events(struct rf_bench_link *link, const Etcd__WatchReply *repl
 static uint64_t take_status(struct rf_bench_cluster *cluster, const Etcd__StatusReply *reply)
 {
     (void)snprintf(cluster->version, sizeof(cluster->version), "%s", reply->version);
-    if (reply->header == NULL || reply->leader == 0) {
+    if (reply->header == nullptr || reply->leader == 0) {
         return NO_LEADER;
     }
     return reply->leader == reply->header->member_id ? LEADER : FOLLOWER;
@@ -276,12 +276,12 @@ static void take_reply(struct rf_bench_link *link, enum method method, struct rf
         [STATUS] = &etcd__status_reply__descriptor,
     };
     struct session *session = link->session;
-    if (types[method] == NULL) {
+    if (types[method] == nullptr) {
         session->answer = link->answer + 1;
         return;
     }
-    void *reply = protobuf_c_message_unpack(types[method], NULL, data.size, data.data);
-    if (reply == NULL) {
+    void *reply = protobuf_c_message_unpack(types[method], nullptr, data.size, data.data);
+    if (reply == nullptr) {
         rf_bench_cluster_fail(link->cluster, RF_EMALFORMED, "%s: a malformed reply", paths[method]);
         return;
     }
@@ -295,7 +295,7 @@ static void take_reply(struct rf_bench_link *link, enum method method, struct rf
     } else {
         session->answer = (uint64_t)((const Etcd__RangeReply *)reply)->count;
     }
-    protobuf_c_message_free_unpacked(reply, NULL);
+    protobuf_c_message_free_unpacked(reply, nullptr);
 }
 
 static size_t take_message(struct rf_bench_link *link, struct rf_slice data)
@@ -327,7 +327,7 @@ static int on_header(nghttp2_session *http2, const nghttp2_frame *frame, const u
     (void)http2, (void)frame, (void)name_size, (void)value_size, (void)flags; /* NULs follow */
     struct session *session = ((struct rf_bench_link *)link)->session;
     if (strcmp((const char *)name, "grpc-status") == 0) {
-        session->status = strtol((const char *)value, NULL, 10);
+        session->status = strtol((const char *)value, nullptr, 10);
     } else if (strcmp((const char *)name, "grpc-message") == 0) {
         (void)snprintf(session->message, sizeof(session->message), "%s", (const char *)value);
     }
@@ -375,8 +375,8 @@ static void open_link(struct rf_bench_link *link)
     static const nghttp2_settings_entry window = {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE,
                                                   WINDOW_SIZE};
     struct session *session = calloc(1, sizeof(*session));
-    nghttp2_session_callbacks *callbacks = NULL;
-    bool is_open = session != NULL && nghttp2_session_callbacks_new(&callbacks) == 0;
+    nghttp2_session_callbacks *callbacks = nullptr;
+    bool is_open = session != nullptr && nghttp2_session_callbacks_new(&callbacks) == 0;
     link->session = session;
     if (is_open) {
         nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
@@ -433,7 +433,7 @@ static void spawn_node(struct rf_bench_cluster *cluster, size_t node)
         "--listen-peer-urls", peer_url, "--initial-advertise-peer-urls", peer_url,
         "--initial-cluster", peers, "--initial-cluster-state", is_added ? "existing" : "new",
         "--strict-reconfig-check=false", /* it would refuse a node in the first seconds */
-        NULL,
+        nullptr,
     };
     /* clang-format on */
     rf_bench_cluster_spawn(cluster, node, options);
@@ -471,7 +471,7 @@ static void start(struct rf_bench_cluster *cluster)
         await_node(cluster, i);
     }
     size_t leader = 0;
-    while (ask(cluster, leader, STATUS, NULL) != LEADER && rf_bench_cluster_is_ok(cluster)) {
+    while (ask(cluster, leader, STATUS, nullptr) != LEADER && rf_bench_cluster_is_ok(cluster)) {
         leader = (leader + 1) % RF_BENCH_NODES;
         rf_clock_sleep(RETRY_MS * RF_MS);
     }

@@ -20,7 +20,7 @@ static void start_node(struct rf_bench_cluster *cluster, size_t index)
     char id[RF_BENCH_NAME_SIZE], port[16] = "";
     (void)snprintf(id, sizeof(id), "bench-%zu", index);
     char urls[RF_BENCH_NODES * (RF_BENCH_NAME_SIZE + 8)];
-    for (size_t i = 0, size = 0; cluster->store != NULL && i < RF_BENCH_NODES; i++) {
+    for (size_t i = 0, size = 0; cluster->store != nullptr && i < RF_BENCH_NODES; i++) {
         size += (size_t)snprintf(urls + size, sizeof(urls) - size, "%shttp://%s", i > 0 ? "," : "",
                                  cluster->store->nodes[(index + i) % RF_BENCH_NODES].addr);
     }
@@ -28,8 +28,8 @@ static void start_node(struct rf_bench_cluster *cluster, size_t index)
     const char *const options[] = {
         "-id", id, "-addr", "127.0.0.1:0", "-bind", "127.0.0.1:0", "-allow-leases",
         index == 0 ? "-cluster-size" : "-registries", index == 0 ? "3" : cluster->nodes[0].peer_addr,
-        cluster->store != NULL ? "-etcd" : NULL, urls,
-        NULL,
+        cluster->store != nullptr ? "-etcd" : nullptr, urls,
+        nullptr,
     };
     /* clang-format on */
     rf_bench_cluster_spawn(cluster, index, options);
@@ -153,7 +153,7 @@ static void take_renewal(struct rf_bench_link *link, const struct rf_wire_header
     struct rf_wire_lease_reply reply;
     const bool is_stored =
         rf_wire_is_answer(header->status) &&
-        rf_wire_lease_reply_decode(payload.data, payload.size, &reply, NULL) == 0 &&
+        rf_wire_lease_reply_decode(payload.data, payload.size, &reply, nullptr) == 0 &&
         (reply.result == RF_WIRE_LEASE_CONFIRMED || reply.result == RF_WIRE_LEASE_UNCONFIRMED);
     rf_bench_cluster_renewed(link->cluster, header->request_id, is_stored);
 }

@@ -38,7 +38,7 @@ static json_t *figure_json(const struct rf_bench_scale_results *results, size_t 
     double own = 0;
     for (size_t subject = 0; subject < RF_BENCH_SUBJECTS; subject++) {
         const char *name = results->models[subject].name;
-        if (results->models[subject].program == NULL) {
+        if (results->models[subject].program == nullptr) {
             continue;
         }
         double values[RF_BENCH_SCALE_ROUNDS_MAX];
@@ -82,7 +82,7 @@ json_t *rf_bench_scale_json(const struct rf_bench_scale_results *results)
     }
     /* clang-format off */
     return json_pack("{s:s?, s:s, s:i, s:i, s:i, s:i, s:o}",
-        "etcd_version", etcd->program != NULL ? etcd->version : NULL,
+        "etcd_version", etcd->program != nullptr ? etcd->version : nullptr,
         "store", config->has_store ? "etcd" : "embedded",
         "members", (int)config->members,
         "groups", (int)config->groups,

@@ -92,7 +92,7 @@ static double extra_cpu_ns(struct run *run, double rest_cpus)
 static void *allocate(struct run *run, size_t count, size_t size)
 {
     void *memory = calloc(count, size);
-    if (memory == NULL) {
+    if (memory == nullptr) {
         rf_bench_cluster_fail(&run->cluster, -ENOMEM, "%zu bytes: out of memory", count * size);
     }
     return memory;
@@ -145,7 +145,7 @@ static void register_next(struct run *run, const char *group)
     *member = (struct rf_bench_lease){
         .number = number, .port = FIRST_PORT, .weight = RF_REPLICAS_DEFAULT};
     (void)snprintf(member->group, sizeof(member->group), "%s",
-                   group != NULL ? group : group_of(run, number, name));
+                   group != nullptr ? group : group_of(run, number, name));
     /* As long as the name of a pod in Kubernetes. */
     (void)snprintf(member->id, sizeof(member->id), "member-5c6f7b8d94-%08u", number);
     start_write(run, member);
@@ -171,7 +171,7 @@ static void measure_registration(struct run *run)
 {
     const uint64_t before_ns = rf_bench_cluster_cpu_ns(&run->cluster);
     const uint64_t start_ns = rf_clock_ns();
-    register_members(run, NULL, run->config->members);
+    register_members(run, nullptr, run->config->members);
     run->figures[RF_BENCH_REGISTRATIONS_PER_S] =
         run->config->members * 1e9 / (double)(rf_clock_ns() - start_ns);
     run->figures[RF_BENCH_REGISTRATION_CPU_US] =
@@ -203,7 +203,7 @@ static void match_all_groups(struct run *run, size_t node)
 
 static void measure_memory(struct run *run)
 {
-    for (size_t node = 0; node < RF_BENCH_NODES && run->cluster.system->match != NULL; node++) {
+    for (size_t node = 0; node < RF_BENCH_NODES && run->cluster.system->match != nullptr; node++) {
         match_all_groups(run, node);
     }
     const double size = (double)rf_bench_cluster_resident_size(&run->cluster);
@@ -240,7 +240,7 @@ static void measure_disk(struct run *run)
 {
     run->figures[RF_BENCH_DISK_STEADY_BYTES] = (double)NAN;
     run->figures[RF_BENCH_DISK_BURST_BYTES] = (double)NAN;
-    if (run->cluster.system->file_thread != NULL) {
+    if (run->cluster.system->file_thread != nullptr) {
         const uint32_t count = DISK_DURATIONS * run->config->duration_ms / CHANGE_INTERVAL_MS + 1;
         run->figures[RF_BENCH_DISK_STEADY_BYTES] =
             written_per_change(run, count, CHANGE_INTERVAL_MS);
@@ -280,7 +280,7 @@ static void open_watchers(struct run *run, struct watchers *watchers, uint32_t c
     cluster->watchers_count = count;
     cluster->awaited_port = 1;
     cluster->reached_count = 0;
-    for (uint32_t i = 0; i < count && watchers->links != NULL && is_ok(run); i++) {
+    for (uint32_t i = 0; i < count && watchers->links != nullptr && is_ok(run); i++) {
         if (i % shared == 0) {
             rf_bench_link_open(&watchers->links[watchers->links_count++], cluster, WATCHER_NODE);
         }
@@ -300,7 +300,7 @@ static void close_watchers(struct run *run, struct watchers *watchers)
     }
     free(watchers->links);
     free(run->cluster.ports);
-    run->cluster.ports = NULL;
+    run->cluster.ports = nullptr;
     run->cluster.watchers_count = 0;
 }
 
@@ -342,7 +342,7 @@ static void measure_propagation(struct run *run)
     double *times_ms = allocate(run, count, sizeof(times_ms[0]));
     struct watchers watchers;
     open_watchers(run, &watchers, 1);
-    if (times_ms != NULL) {
+    if (times_ms != nullptr) {
         time_changes(run, times_ms, count);
         run->figures[RF_BENCH_PROPAGATION_P50_MS] = rf_bench_micro_median(times_ms, count);
         run->figures[RF_BENCH_PROPAGATION_P99_MS] = times_ms[count * 99 / 100];
@@ -383,7 +383,7 @@ static void measure_watchers(struct run *run)
 static void match_everywhere(struct run *run, const char *group,
                              struct rf_bench_link links[RF_BENCH_NODES])
 {
-    for (size_t node = 0; node < RF_BENCH_NODES && run->cluster.system->match != NULL; node++) {
+    for (size_t node = 0; node < RF_BENCH_NODES && run->cluster.system->match != nullptr; node++) {
         const uint64_t known = links[node].answer;
         while (is_ok(run)) {
             run->cluster.system->match(&links[node], group);
@@ -472,7 +472,7 @@ static void measure_rows(struct run *run, uint32_t rows, uint32_t members_count)
     }
     rf_bench_cluster_stop(&run->cluster);
     rf_bench_cluster_stop(&store);
-    run->cluster.store = NULL;
+    run->cluster.store = nullptr;
     rf_bench_micro_progress_end();
 }
 

@@ -22,7 +22,7 @@ void rf_balancer_fini(struct rf_balancer *balancer)
     rf_map_fini(&balancer->zones);
     free(balancer->all.spreader);
     free(balancer->slots);
-    *balancer = (struct rf_balancer){0};
+    *balancer = (struct rf_balancer){};
 }
 
 static void record_mean_loads(struct rf_balancer *balancer)
@@ -33,7 +33,7 @@ static void record_mean_loads(struct rf_balancer *balancer)
     }
     for (size_t i = 0; i < balancer->slots_count; i++) {
         const struct rf_balancer_slot *slot = &balancer->slots[i];
-        if (slot->zone != NULL) {
+        if (slot->zone != nullptr) {
             struct rf_pool *pool = &slot->zone->pool;
             balancer->all.mean_load +=
                 slot->loads[RF_POOL_GROUP] / (float)balancer->all.members_count;
@@ -54,7 +54,7 @@ static bool reserve_slots(struct rf_balancer *balancer, size_t count)
     const size_t pages_count = howmany(capacity, RF_GROUP_PAGE_SLOTS);
     struct rf_balancer_slot *slots = calloc(1, capacity * (sizeof(slots[0]) + sizeof(uint16_t)) +
                                                    pages_count * sizeof(uint64_t));
-    if (slots == NULL) {
+    if (slots == nullptr) {
         return false;
     }
     uint64_t *page_serials = (void *)(slots + capacity);
@@ -75,14 +75,14 @@ static bool reserve_slots(struct rf_balancer *balancer, size_t count)
 
 static void leave_zone(struct rf_balancer *balancer, struct rf_balancer_slot *slot)
 {
-    if (slot->zone == NULL) {
+    if (slot->zone == nullptr) {
         return;
     }
     struct rf_pool *pool = &slot->zone->pool;
     pool->members_count--;
     balancer->round_sizes[pool->members_count]--;
     balancer->all.members_count--;
-    slot->zone = NULL;
+    slot->zone = nullptr;
 }
 
 /* A new member starts with the mean load, or it would get all requests of the hot keys at first. */
@@ -102,14 +102,14 @@ static void join_zone(struct rf_balancer *balancer, struct rf_balancer_slot *slo
 static bool index_slot(struct rf_balancer *balancer, struct rf_balancer_slot *slot,
                        const struct rf_member *member)
 {
-    if (member == NULL) {
+    if (member == nullptr) {
         leave_zone(balancer, slot);
         return true;
     }
     char name[RF_ZONE_SIZE];
     struct rf_zone *zone =
-        rf_map_get(&balancer->zones, sizeof(*zone), rf_meta_zone(member->meta, name), NULL);
-    if (zone == NULL) {
+        rf_map_get(&balancer->zones, sizeof(*zone), rf_meta_zone(member->meta, name), nullptr);
+    if (zone == nullptr) {
         return false;
     }
     if (zone != slot->zone) {
@@ -134,7 +134,8 @@ static bool index_pages(struct rf_balancer *balancer, const struct rf_group *gro
         }
         balancer->page_serials[page] = serial;
         for (size_t i = first; i < MIN(first + RF_GROUP_PAGE_SLOTS, end); i++) {
-            const struct rf_member *member = i < count ? rf_group_slot(group, (uint16_t)i) : NULL;
+            const struct rf_member *member =
+                i < count ? rf_group_slot(group, (uint16_t)i) : nullptr;
             if (!index_slot(balancer, &balancer->slots[i], member)) {
                 return false;
             }
@@ -148,13 +149,14 @@ static bool index_pages(struct rf_balancer *balancer, const struct rf_group *gro
 static size_t reset_pool(struct rf_pool *pool)
 {
     free(pool->subset);
-    pool->subset = NULL;
+    pool->subset = nullptr;
     pool->walk_work = 0;
-    if (pool->spreader != NULL && !rf_spreader_set_members(pool->spreader, pool->members_count)) {
+    if (pool->spreader != nullptr &&
+        !rf_spreader_set_members(pool->spreader, pool->members_count)) {
         free(pool->spreader);
-        pool->spreader = NULL;
+        pool->spreader = nullptr;
     }
-    return pool->spreader != NULL ? pool->spreader->size : 0;
+    return pool->spreader != nullptr ? pool->spreader->size : 0;
 }
 
 int rf_balancer_index(struct rf_balancer *balancer, const struct rf_group *group)
@@ -192,8 +194,8 @@ static struct rf_pool *find_pool(struct rf_balancer *balancer, struct rf_slice n
     }
     char text[RF_ZONE_SIZE];
     *(char *)mempcpy(text, name.data, name.size) = '\0';
-    struct rf_zone *zone = rf_map_find(&balancer->zones, text, NULL);
-    return zone != NULL ? &zone->pool : &balancer->all;
+    struct rf_zone *zone = rf_map_find(&balancer->zones, text, nullptr);
+    return zone != nullptr ? &zone->pool : &balancer->all;
 }
 
 struct zone_filter {
@@ -214,7 +216,7 @@ static void find_owners(struct rf_balancer *balancer, const struct rf_pool *pool
 {
     struct zone_filter zone = {{.accepts = is_in_zone}, balancer->slots, pool};
     balancer->work += rf_ring_owners_where(
-        balancer->ring, hash, pool == &balancer->all ? NULL : &zone.filter, count, ret_slots);
+        balancer->ring, hash, pool == &balancer->all ? nullptr : &zone.filter, count, ret_slots);
 }
 
 /* A large group gets a subset only when the lookups without one have cost as much. */
@@ -228,12 +230,12 @@ static bool is_subset_due(const struct rf_balancer *balancer, const struct rf_po
 uint16_t rf_balancer_zone_owner(struct rf_balancer *balancer, struct rf_pool *pool, uint64_t hash)
 {
     const struct rf_ring *ring = balancer->ring;
-    if (pool->subset == NULL && is_subset_due(balancer, pool)) {
+    if (pool->subset == nullptr && is_subset_due(balancer, pool)) {
         struct zone_filter zone = {{.accepts = is_in_zone}, balancer->slots, pool};
         pool->subset = rf_ring_subset_new(ring, &zone.filter, &balancer->size);
         balancer->work += SUBSET_WORK * balancer->slots_count;
     }
-    if (pool->subset != NULL && !rf_ring_may_be_pinned(ring, hash)) {
+    if (pool->subset != nullptr && !rf_ring_may_be_pinned(ring, hash)) {
         return rf_ring_subset_owner(ring, pool->subset, hash, &balancer->work);
     }
     uint16_t owner;
@@ -256,7 +258,7 @@ static bool has_zone_in_metadata(struct rf_ring_filter *filter, uint16_t slot)
     const struct rf_member *member = rf_group_slot(self->group, slot);
     char name[RF_ZONE_SIZE];
     self->work += METADATA_WORK;
-    return member != NULL && rf_slice_equal_text(self->zone, rf_meta_zone(member->meta, name));
+    return member != nullptr && rf_slice_equal_text(self->zone, rf_meta_zone(member->meta, name));
 }
 
 struct rf_choice rf_choose_without_balancer(const struct rf_group *group, uint64_t hash,
@@ -342,7 +344,7 @@ uint16_t rf_balancer_backup(struct rf_balancer *balancer, uint64_t hash, uint16_
 
 bool rf_balancer_has_spreader(struct rf_balancer *balancer, struct rf_slice zone)
 {
-    return find_pool(balancer, zone)->spreader != NULL;
+    return find_pool(balancer, zone)->spreader != nullptr;
 }
 
 /* Creates the pool's spreader, or lets its counts decay. False: out of memory. */
@@ -350,9 +352,9 @@ bool rf_balancer_renew(struct rf_balancer *balancer, struct rf_pool *pool, enum 
                        uint64_t now_ns)
 {
     float factor = 0;
-    if (pool->spreader != NULL) {
+    if (pool->spreader != nullptr) {
         factor = rf_spreader_decay(pool->spreader, now_ns);
-    } else if ((pool->spreader = rf_spreader_new(pool->members_count, now_ns)) != NULL) {
+    } else if ((pool->spreader = rf_spreader_new(pool->members_count, now_ns)) != nullptr) {
         balancer->size += pool->spreader->size;
         balancer->has_loads = true;
     } else {
@@ -360,7 +362,7 @@ bool rf_balancer_renew(struct rf_balancer *balancer, struct rf_pool *pool, enum 
     }
     for (size_t i = 0; i < balancer->slots_count; i++) {
         struct rf_balancer_slot *slot = &balancer->slots[i];
-        if (slot->zone != NULL && (level == RF_POOL_GROUP || &slot->zone->pool == pool)) {
+        if (slot->zone != nullptr && (level == RF_POOL_GROUP || &slot->zone->pool == pool)) {
             slot->loads[level] *= factor;
         }
     }

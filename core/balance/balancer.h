@@ -102,13 +102,14 @@ static inline struct rf_choice rf_balancer_spread(struct rf_balancer *balancer,
 {
     const enum rf_pool_level level = pool == &balancer->all ? RF_POOL_GROUP : RF_POOL_ZONE;
     const bool can_count =
-        RF_LIKELY(pool->spreader != NULL && !rf_spreader_must_decay(pool->spreader, now_ns)) ||
+        RF_LIKELY(pool->spreader != nullptr && !rf_spreader_must_decay(pool->spreader, now_ns)) ||
         rf_balancer_renew(balancer, pool, level, now_ns);
     struct rf_spreader *spreader = pool->spreader;
     struct rf_balancer_slot *slots = balancer->slots;
     int32_t way = 0;
-    struct rf_counter_set *set = can_count ? rf_spreader_count(spreader, hash, cost, &way) : NULL;
-    const size_t copies = set != NULL ? rf_spreader_copies(spreader, set, way) : 1;
+    struct rf_counter_set *set =
+        can_count ? rf_spreader_count(spreader, hash, cost, &way) : nullptr;
+    const size_t copies = set != nullptr ? rf_spreader_copies(spreader, set, way) : 1;
     struct rf_choice choice = {.is_owner = true};
     if (copies > 1) {
         struct rf_hot_owners *owners = (void *)(spreader->cache + set->cached_at[way]);

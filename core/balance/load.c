@@ -11,7 +11,7 @@ enum { REPORTS_PER_TRIMMED = 10 };
 
 bool rf_load_takes_part(const struct rf_member *member)
 {
-    const bool is_dedicated = member->weight == 1 && member->pins != NULL;
+    const bool is_dedicated = member->weight == 1 && member->pins != nullptr;
     return member->load != 0 && member->state == RF_MEMBER_ALIVE && !member->is_unhealthy &&
            !is_dedicated && rf_meta_slow_start_percent(member->meta) == 100;
 }
@@ -50,7 +50,7 @@ double rf_group_load_mean(const struct rf_group *group)
         return 0;
     }
     struct rf_load_report *reports = calloc(group->members_count + 1, sizeof(reports[0]));
-    if (reports == NULL) {
+    if (reports == nullptr) {
         return 0;
     }
     size_t count = 0;
@@ -66,7 +66,7 @@ double rf_group_load_mean(const struct rf_group *group)
 
 bool rf_load_is_move(const struct rf_member *before, const struct rf_member *after)
 {
-    return before != NULL && after != NULL && rf_member_state_is_running(before->state) &&
+    return before != nullptr && after != nullptr && rf_member_state_is_running(before->state) &&
            rf_member_state_is_running(after->state) &&
            !rf_text_is_equal(before->disabled_points, after->disabled_points);
 }
@@ -83,7 +83,7 @@ static void append_details(const struct rf_member *member, bool has_given,
     memcpy(move, value.data, value.size);
     char *end;
     const unsigned long long load = strtoull(move, &end, 10);
-    if (*end != ' ' || strpbrk(end, "\"\\") != NULL) { /* a log puts the text in double quotes */
+    if (*end != ' ' || strpbrk(end, "\"\\") != nullptr) { /* a log puts the text in double quotes */
         return;
     }
     const size_t size = strlen(text);

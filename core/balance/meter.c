@@ -70,7 +70,7 @@ void rf_meter_take(struct rf_meter *meter, struct rf_meter_sample *ret_sample)
 /* The first turn around the circle only finds the arc that covers its end. */
 void rf_meter_set_arcs(struct rf_meter *meter, const uint64_t arcs[RF_DISABLED_POINTS_MAX])
 {
-    const struct rf_meter_cell *end = NULL; /* of the nearest arc that ends at or after a cell */
+    const struct rf_meter_cell *end = nullptr; /* of the nearest arc that ends at or after a cell */
     for (size_t i = 2 * (size_t)CELLS; i-- > 0;) {
         struct rf_meter_cell *cell = &meter->cells[i % CELLS];
         end = arcs[cell->number] > 0 ? cell : end;
@@ -78,7 +78,7 @@ void rf_meter_set_arcs(struct rf_meter *meter, const uint64_t arcs[RF_DISABLED_P
             continue;
         }
         uint64_t span = 0;
-        if (end != NULL && end->position - cell->position < arcs[end->number]) {
+        if (end != nullptr && end->position - cell->position < arcs[end->number]) {
             span = arcs[end->number] - (end->position - cell->position);
             cell->owner = end->number;
         }

@@ -33,7 +33,7 @@ void rf_rebalancer_init(struct rf_rebalancer *rebalancer, const char *id, const 
     memset(rebalancer, 0, sizeof(*rebalancer));
     (void)snprintf(rebalancer->id, sizeof(rebalancer->id), "%s", id);
     (void)snprintf(rebalancer->disabled, sizeof(rebalancer->disabled), "%s",
-                   inherited != NULL ? inherited : "");
+                   inherited != nullptr ? inherited : "");
     rebalancer->hold_rounds = hold_rounds;
     rebalancer->inherited_share = INHERITED_SHARE;
     rebalancer->random.state = seed;
@@ -103,7 +103,8 @@ static uint64_t position_of(const struct rf_member *member, uint32_t number)
 /* The points of the member that could be disabled, or 0 unless it is in a v2 ring. */
 static uint32_t count_points(const struct rf_group *group, const struct rf_member *self)
 {
-    if (self == NULL || !rf_member_is_in_ring(self) || group->spec.placement != RF_PLACEMENT_V2) {
+    if (self == nullptr || !rf_member_is_in_ring(self) ||
+        group->spec.placement != RF_PLACEMENT_V2) {
         return 0;
     }
     return MIN(rf_v2_points_count(self->weight), (uint32_t)RF_DISABLED_POINTS_MAX);
@@ -113,13 +114,13 @@ static uint32_t count_points(const struct rf_group *group, const struct rf_membe
 static bool follow_ring(struct rf_rebalancer *rebalancer, const struct rf_group *group,
                         const struct rf_member *self)
 {
-    const uint64_t digest = self != NULL ? group->digest : 0;
+    const uint64_t digest = self != nullptr ? group->digest : 0;
     if (digest == rebalancer->digest) {
         return false;
     }
     rebalancer->digest = digest;
     const uint32_t count = count_points(group, self);
-    const struct rf_slice disabled = rf_slice_text(count > 0 ? self->disabled_points : NULL);
+    const struct rf_slice disabled = rf_slice_text(count > 0 ? self->disabled_points : nullptr);
     const size_t pins_count = count > 0 ? rf_pins_count(self->pins) : 0;
     bool has_received = pins_count > rebalancer->pins_count;
     bool is_changed = false;
@@ -238,7 +239,7 @@ static void decide(struct rf_rebalancer *rebalancer, const struct rf_group *grou
     decision->peers = calloc(rf_ring_slots_count(group->ring), sizeof(decision->peers[0]));
     decision->start = (uint32_t)rf_random_below(&rebalancer->random, count_points(group, self));
     size_t count = 0;
-    if (numbers != NULL && decision->points != NULL && decision->peers != NULL) {
+    if (numbers != nullptr && decision->points != nullptr && decision->peers != nullptr) {
         list_points(rebalancer, group, self, decision);
         count = rf_decide(decision, numbers);
     }
@@ -275,7 +276,7 @@ bool rf_rebalancer_run(struct rf_rebalancer *rebalancer, const struct rf_round *
 {
     const struct rf_group *group = round->group;
     const struct rf_member *self =
-        group != NULL ? rf_group_member(group, rf_slice_text(rebalancer->id)) : NULL;
+        group != nullptr ? rf_group_member(group, rf_slice_text(rebalancer->id)) : nullptr;
     const bool was_held = rebalancer->held_count > 0;
     rebalancer->held_count -= was_held;
     rebalancer->recalled_count -= rebalancer->recalled_count > 0;
@@ -287,7 +288,7 @@ bool rf_rebalancer_run(struct rf_rebalancer *rebalancer, const struct rf_round *
     const double error = sampling_error(rebalancer);
     update_report(rebalancer, load, error);
 
-    if (self == NULL || !round->is_current || !follow_listing(rebalancer, self) ||
+    if (self == nullptr || !round->is_current || !follow_listing(rebalancer, self) ||
         round->is_moving || group->next_weights_count > 0 || count_points(group, self) == 0 ||
         !rf_load_takes_part(self) || !is_near(load, self->load, 3 * error)) {
         return has_new_arcs;

@@ -38,7 +38,7 @@ struct rf_spreader *rf_spreader_new(size_t members_count, uint64_t now_ns)
     const size_t size =
         sizeof(struct rf_spreader) + count * (sizeof(struct rf_counter_set) + CACHE_SIZE_PER_SET);
     struct rf_spreader *spreader = aligned_alloc(alignof(struct rf_spreader), size);
-    if (spreader != NULL) {
+    if (spreader != nullptr) {
         memset(spreader, 0, size);
         *spreader = (struct rf_spreader){.members_count = members_count,
                                          .sets_count = count,

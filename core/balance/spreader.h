@@ -104,7 +104,7 @@ static inline struct rf_counter_set *rf_spreader_count(struct rf_spreader *sprea
     spreader->copy_load += cost * spreader->copy_share;
     spreader->lookups_left--;
     *ret_way = rank & WAY_BITS;
-    return (unsigned __int128)is_hot != 0 ? set : NULL;
+    return (unsigned __int128)is_hot != 0 ? set : nullptr;
 }
 
 /* The number of members that share the key of a counter. It may be 0. */

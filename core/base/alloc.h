@@ -19,7 +19,7 @@
 
 static inline void *rf_must(const void *allocation)
 {
-    RF_ASSERT(allocation != NULL && "out of memory");
+    RF_ASSERT(allocation != nullptr && "out of memory");
     return (void *)allocation;
 }
 
@@ -28,7 +28,7 @@ static inline void *rf_must(const void *allocation)
 
 /* As RF_GROW, but it aborts instead of returning false. */
 #define RF_MUST_GROW(items, count, capacity) \
-    ((void)rf_must(RF_GROW(items, count, capacity) ? (items) : NULL))
+    ((void)rf_must(RF_GROW(items, count, capacity) ? (items) : nullptr))
 
 /* Returns zeroed memory, which the caller frees. */
 static inline void *rf_alloc(size_t size)
@@ -49,5 +49,5 @@ static inline RF_PRINTF(1, 2) char *rf_asprintf(const char *format, ...)
     va_start(args, format);
     const int size = vasprintf(&text, format, args);
     va_end(args);
-    return rf_must(size < 0 ? NULL : text);
+    return rf_must(size < 0 ? nullptr : text);
 }

@@ -19,5 +19,5 @@ static inline uint64_t rf_backoff_ns(unsigned earlier_failures, uint64_t min_ns,
     const uint64_t limit_ns = earlier_failures < 64 && min_ns <= max_ns >> earlier_failures
                                   ? min_ns << earlier_failures
                                   : max_ns;
-    return random != NULL ? limit_ns / 2 + rf_random_below(random, limit_ns / 2) : limit_ns;
+    return random != nullptr ? limit_ns / 2 + rf_random_below(random, limit_ns / 2) : limit_ns;
 }

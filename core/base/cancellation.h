@@ -27,5 +27,5 @@ static inline int rf_cancellation_disable(void)
 
 static inline void rf_cancellation_restore(const int *state)
 {
-    (void)pthread_setcancelstate(*state, NULL);
+    (void)pthread_setcancelstate(*state, nullptr);
 }

@@ -55,7 +55,7 @@ struct timespec rf_clock_timespec(uint64_t ns)
 void rf_clock_sleep(uint64_t ns)
 {
     const struct timespec time = rf_clock_timespec(ns);
-    (void)nanosleep(&time, NULL);
+    (void)nanosleep(&time, nullptr);
 }
 
 static void put_digits(char *at, size_t size, uint64_t number)

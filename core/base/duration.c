@@ -26,7 +26,7 @@ static const struct unit *find_unit(const char *text)
             return &units[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* a * b + c, saturating. */
@@ -46,8 +46,8 @@ static const char *add_term(const char *text, uint64_t *sum_ns)
     const char *fraction = text + integer_size + (text[integer_size] == '.');
     const size_t fraction_size = strspn(fraction, DIGITS);
     const struct unit *unit = find_unit(fraction + fraction_size);
-    if (integer_size == 0 || unit == NULL) {
-        return NULL;
+    if (integer_size == 0 || unit == nullptr) {
+        return nullptr;
     }
     uint64_t integer = 0;
     for (size_t i = 0; i < integer_size; i++) {
@@ -66,10 +66,10 @@ int rf_duration_parse(const char *text, uint64_t *ret_ns, struct rf_error *err)
 {
     uint64_t ns = 0;
     const char *rest = strcmp(text, "0") == 0 ? "" : add_term(text, &ns);
-    while (rest != NULL && *rest != '\0') {
+    while (rest != nullptr && *rest != '\0') {
         rest = add_term(rest, &ns);
     }
-    if (rest != NULL) {
+    if (rest != nullptr) {
         *ret_ns = ns;
         return 0;
     }

@@ -21,4 +21,4 @@ RF_NODISCARD int rf_duration_parse(const char *text, uint64_t *ret_ns, struct rf
 const char *rf_duration_format(uint64_t ns, char ret_text[RF_DURATION_TEXT_SIZE]);
 
 /* For use as an argument: the text lives until the end of the enclosing block. */
-#define RF_DURATION_TEXT(ns) rf_duration_format(ns, (char[RF_DURATION_TEXT_SIZE]){0})
+#define RF_DURATION_TEXT(ns) rf_duration_format(ns, (char[RF_DURATION_TEXT_SIZE]){})

@@ -26,7 +26,7 @@ int rf_entries_next(struct rf_entries *entries, const char **ret_entry, size_t *
     }
     entries->rest = entry + size;
     entries->count++;
-    while (strchr(WHITE_SPACE, entry[size - 1]) != NULL) {
+    while (strchr(WHITE_SPACE, entry[size - 1]) != nullptr) {
         size--;
     }
     *ret_entry = entry;
@@ -37,7 +37,7 @@ int rf_entries_next(struct rf_entries *entries, const char **ret_entry, size_t *
 int rf_entries_split(char *list, size_t max, const char **ret_entries, struct rf_error *err)
 {
     struct rf_entries entries = rf_entries(list);
-    char *end = NULL; /* of the previous entry; terminated once the parser has passed it */
+    char *end = nullptr; /* of the previous entry; terminated once the parser has passed it */
     const char *entry;
     size_t size;
     int code;
@@ -45,7 +45,7 @@ int rf_entries_split(char *list, size_t max, const char **ret_entries, struct rf
         if (entries.count > max) {
             return rf_error_set(err, RF_ELIMIT, "more than %zu entries", max);
         }
-        if (end != NULL) {
+        if (end != nullptr) {
             *end = '\0';
         }
         end = list + (entry - list) + size;
@@ -54,7 +54,7 @@ int rf_entries_split(char *list, size_t max, const char **ret_entries, struct rf
     if (code < 0) {
         return code;
     }
-    RF_ASSERT(end != NULL); /* an empty list is an error */
+    RF_ASSERT(end != nullptr); /* an empty list is an error */
     *end = '\0';
     return (int)entries.count;
 }

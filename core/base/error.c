@@ -10,7 +10,7 @@
 int rf_error_set_text(struct rf_error *err, int code, const char *format, ...)
 {
     RF_ASSERT(code < 0);
-    if (err != NULL) {
+    if (err != nullptr) {
         va_list args;
         va_start(args, format);
         err->code = code;
@@ -23,7 +23,7 @@ int rf_error_set_text(struct rf_error *err, int code, const char *format, ...)
 int rf_error_prefix_text(struct rf_error *err, int code, const char *format, ...)
 {
     RF_ASSERT(code < 0);
-    if (err != NULL) {
+    if (err != nullptr) {
         char text[RF_ERROR_TEXT_SIZE];
         va_list args;
         va_start(args, format);
@@ -69,6 +69,6 @@ const char *rf_strerror(int code)
         break;
     }
     /* Unlike strerror, strerrordesc_np is thread-safe and returns static strings. */
-    const char *text = code < 0 ? strerrordesc_np(-code) : NULL;
-    return text != NULL ? text : "unknown error";
+    const char *text = code < 0 ? strerrordesc_np(-code) : nullptr;
+    return text != nullptr ? text : "unknown error";
 }

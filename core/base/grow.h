@@ -24,7 +24,7 @@ static inline bool rf_grow(void *items, size_t count, size_t *capacity, size_t i
     void *old;
     memcpy(&old, items, sizeof(old)); /* `items` may point to any pointer type */
     void *moved = realloc(old, larger * item_size);
-    if (moved == NULL) {
+    if (moved == nullptr) {
         return false;
     }
     memcpy(items, &moved, sizeof(moved));

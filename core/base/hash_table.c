@@ -30,12 +30,12 @@ static void resize(struct rf_hash_table *table, size_t buckets_count)
     struct rf_hash_table resized = {.buckets = calloc(buckets_count, sizeof(resized.buckets[0])),
                                     .buckets_count = buckets_count,
                                     .count = table->count};
-    if (resized.buckets == NULL) {
+    if (resized.buckets == nullptr) {
         return;
     }
     for (size_t i = 0; i < table->buckets_count; i++) {
-        struct rf_hash_table_link *next = NULL;
-        for (struct rf_hash_table_link *link = table->buckets[i]; link != NULL; link = next) {
+        struct rf_hash_table_link *next = nullptr;
+        for (struct rf_hash_table_link *link = table->buckets[i]; link != nullptr; link = next) {
             next = link->next;
             push(&resized, link);
         }
@@ -47,7 +47,7 @@ static void resize(struct rf_hash_table *table, size_t buckets_count)
 void rf_hash_table_fini(struct rf_hash_table *table)
 {
     free(table->buckets);
-    *table = (struct rf_hash_table){0};
+    *table = (struct rf_hash_table){};
 }
 
 bool rf_hash_table_reserve(struct rf_hash_table *table)
@@ -55,13 +55,13 @@ bool rf_hash_table_reserve(struct rf_hash_table *table)
     if (table->count >= table->buckets_count) {
         resize(table, table->buckets_count == 0 ? BUCKETS_MIN : 2 * table->buckets_count);
     }
-    return table->buckets != NULL;
+    return table->buckets != nullptr;
 }
 
 void rf_hash_table_insert(struct rf_hash_table *table, struct rf_hash_table_link *link,
                           uint64_t hash)
 {
-    RF_ASSERT(table->buckets != NULL);
+    RF_ASSERT(table->buckets != nullptr);
     link->hash = hash;
     push(table, link);
     table->count++;
@@ -72,11 +72,11 @@ void rf_hash_table_remove(struct rf_hash_table *table, struct rf_hash_table_link
     RF_ASSERT(table->count > 0);
     struct rf_hash_table_link **at = bucket_of(table, link->hash);
     while (*at != link) {
-        RF_ASSERT(*at != NULL);
+        RF_ASSERT(*at != nullptr);
         at = &(*at)->next;
     }
     *at = link->next;
-    *link = (struct rf_hash_table_link){0};
+    *link = (struct rf_hash_table_link){};
     table->count--;
 }
 
@@ -90,7 +90,7 @@ void rf_hash_table_shrink(struct rf_hash_table *table)
 
 static struct rf_hash_table_link *first_of_hash(struct rf_hash_table_link *link, uint64_t hash)
 {
-    while (link != NULL && link->hash != hash) {
+    while (link != nullptr && link->hash != hash) {
         link = link->next;
     }
     return link;
@@ -98,7 +98,7 @@ static struct rf_hash_table_link *first_of_hash(struct rf_hash_table_link *link,
 
 struct rf_hash_table_link *rf_hash_table_find(const struct rf_hash_table *table, uint64_t hash)
 {
-    return table->count == 0 ? NULL : first_of_hash(*bucket_of(table, hash), hash);
+    return table->count == 0 ? nullptr : first_of_hash(*bucket_of(table, hash), hash);
 }
 
 struct rf_hash_table_link *rf_hash_table_next(const struct rf_hash_table_link *link)
@@ -113,8 +113,8 @@ size_t rf_hash_table_scan(const struct rf_hash_table *table, size_t cursor, size
 {
     const size_t end = cursor + buckets_count;
     for (size_t i = cursor; i < end && i < table->buckets_count; i++) {
-        struct rf_hash_table_link *next = NULL;
-        for (struct rf_hash_table_link *link = table->buckets[i]; link != NULL; link = next) {
+        struct rf_hash_table_link *next = nullptr;
+        for (struct rf_hash_table_link *link = table->buckets[i]; link != nullptr; link = next) {
             next = link->next;
             visit(context, link);
         }
@@ -125,11 +125,12 @@ size_t rf_hash_table_scan(const struct rf_hash_table *table, size_t cursor, size
 void *rf_hash_table_after(const struct rf_hash_table *table, const struct rf_hash_table_link *link,
                           size_t link_offset)
 {
-    struct rf_hash_table_link *next = link != NULL ? link->next : NULL;
-    size_t bucket = link != NULL ? (size_t)(bucket_of(table, link->hash) - table->buckets) + 1 : 0;
+    struct rf_hash_table_link *next = link != nullptr ? link->next : nullptr;
+    size_t bucket =
+        link != nullptr ? (size_t)(bucket_of(table, link->hash) - table->buckets) + 1 : 0;
     /* An emptied table keeps its buckets, which need not be scanned. */
-    while (next == NULL && table->count > 0 && bucket < table->buckets_count) {
+    while (next == nullptr && table->count > 0 && bucket < table->buckets_count) {
         next = table->buckets[bucket++];
     }
-    return next != NULL ? (char *)next - link_offset : NULL;
+    return next != nullptr ? (char *)next - link_offset : nullptr;
 }

@@ -76,7 +76,7 @@ void *rf_hash_table_after(const struct rf_hash_table *table, const struct rf_has
  * remove the current item, but must not otherwise modify the table.
  */
 #define RF_HASH_TABLE_EACH(item, table, type, member)                                             \
-    for (type *item = rf_hash_table_after(table, NULL, offsetof(type, member)), *item##_next;     \
-         item != NULL &&                                                                          \
+    for (type *item = rf_hash_table_after(table, nullptr, offsetof(type, member)), *item##_next;  \
+         item != nullptr &&                                                                       \
          (item##_next = rf_hash_table_after(table, &item->member, offsetof(type, member)), true); \
          item = item##_next)

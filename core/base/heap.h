@@ -22,7 +22,7 @@ __attribute__((weak, visibility("default"))) void mi_collect(bool force);
 /* Makes the blocks that other threads have freed available again. Cost: O(size of the heap). */
 static inline void rf_collect_heap(void)
 {
-    if (mi_collect != NULL) {
+    if (mi_collect != nullptr) {
         mi_collect(false);
     }
 }
@@ -40,7 +40,7 @@ static inline void rf_collect_heap_if_due(uint64_t *due_ns, uint64_t now_ns)
  * only when the thread allocates again, which an idle thread does not. */
 static inline void rf_trim_memory(void)
 {
-    if (mi_collect != NULL) {
+    if (mi_collect != nullptr) {
         mi_collect(true);
     }
 }

@@ -13,8 +13,8 @@ static const char *const level_names[] = {"error", "warn", "info", "debug"};
 
 bool rf_log_wants(const struct rf_log *log, enum rf_log_level level)
 {
-    return log->write != NULL &&
-           level <= (log->level_now != NULL ? *log->level_now : log->level_max);
+    return log->write != nullptr &&
+           level <= (log->level_now != nullptr ? *log->level_now : log->level_max);
 }
 
 void rf_log(const struct rf_log *log, enum rf_log_level level, const char *format, ...)

@@ -27,7 +27,7 @@ static inline struct rf_slice rf_slice(const void *data, size_t size)
 /* The bytes of a NUL-terminated string, without the NUL; NULL gives the absent slice. */
 static inline struct rf_slice rf_slice_text(const char *text)
 {
-    return rf_slice(text, text == NULL ? 0 : strlen(text));
+    return rf_slice(text, text == nullptr ? 0 : strlen(text));
 }
 
 /* Equal bytes; absent and empty are equal. */

@@ -13,13 +13,13 @@ static bool is_control(unsigned char c)
 
 size_t rf_text_size(const char *text)
 {
-    return text == NULL ? 0 : strlen(text) + 1;
+    return text == nullptr ? 0 : strlen(text) + 1;
 }
 
 const char *rf_text_put(char **at, const char *text)
 {
-    if (text == NULL) {
-        return NULL;
+    if (text == nullptr) {
+        return nullptr;
     }
     char *copy = *at;
     *at = stpcpy(copy, text) + 1;
@@ -28,7 +28,7 @@ const char *rf_text_put(char **at, const char *text)
 
 bool rf_text_is_equal(const char *a, const char *b)
 {
-    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+    return a == nullptr || b == nullptr ? a == b : strcmp(a, b) == 0;
 }
 
 bool rf_text_is_clean(const char *text)
@@ -147,7 +147,7 @@ static size_t put_next(const char **text, bool is_escaped, char *into)
 const char *rf_text_quote(const char *text, char quoted[RF_QUOTE_SIZE])
 {
     static const char end[] = "...'";
-    if (text == NULL) {
+    if (text == nullptr) {
         return strcpy(quoted, "(none)");
     }
     size_t used = 0;
@@ -156,7 +156,7 @@ const char *rf_text_quote(const char *text, char quoted[RF_QUOTE_SIZE])
         char next[ESCAPE_SIZE + 1];
         uint32_t character;
         const bool is_escaped =
-            strchr("'\"\\", *text) != NULL ||
+            strchr("'\"\\", *text) != nullptr ||
             (rf_text_character(text, &character) > 0 && is_invisible(character));
         size_t size = put_next(&text, is_escaped, next);
         if (used + size + sizeof(end) > RF_QUOTE_SIZE) {
@@ -175,14 +175,14 @@ char *rf_text_escape(const char *text, const char *kept)
 {
     char *escaped = malloc(ESCAPE_SIZE * strlen(text) + 1);
     size_t used = 0;
-    while (escaped != NULL && *text != '\0') {
-        if (strchr(kept, *text) != NULL) {
+    while (escaped != nullptr && *text != '\0') {
+        if (strchr(kept, *text) != nullptr) {
             escaped[used++] = *text++;
         } else {
             used += put_next(&text, false, escaped + used);
         }
     }
-    if (escaped != NULL) {
+    if (escaped != nullptr) {
         escaped[used] = '\0';
     }
     return escaped;

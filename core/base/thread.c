@@ -16,8 +16,8 @@ int rf_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *context)
     sigset_t before;
     (void)sigfillset(&all);                            /* these calls cannot fail for valid sets */
     (void)pthread_sigmask(SIG_SETMASK, &all, &before); /* inherited by the new thread */
-    int error = pthread_create(ret_thread, NULL, run, context);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    int error = pthread_create(ret_thread, nullptr, run, context);
+    (void)pthread_sigmask(SIG_SETMASK, &before, nullptr);
     return -error;
 }
 
@@ -34,7 +34,7 @@ void rf_thread_each(void *(*run)(void *item), void *items, size_t count, size_t 
         }
         for (size_t i = 0; i < now; i++) {
             if (has_thread[i]) {
-                (void)pthread_join(threads[i], NULL); /* cannot fail for a joinable thread */
+                (void)pthread_join(threads[i], nullptr); /* cannot fail for a joinable thread */
             } else {
                 (void)run(item + i * size);
             }
@@ -54,7 +54,7 @@ static void forget_process_id(void)
 __attribute__((constructor)) static void map_process_id(void)
 {
     const size_t size = sizeof(*cached_process_id);
-    void *page = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    void *page = mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (page == MAP_FAILED) {
         return;
     }
@@ -63,12 +63,12 @@ __attribute__((constructor)) static void map_process_id(void)
         return;
     }
     cached_process_id = page;
-    (void)pthread_atfork(NULL, NULL, forget_process_id); /* nobody could handle ENOMEM */
+    (void)pthread_atfork(nullptr, nullptr, forget_process_id); /* nobody could handle ENOMEM */
 }
 
 pid_t rf_process_id(void)
 {
-    if (cached_process_id == NULL) {
+    if (cached_process_id == nullptr) {
         return getpid();
     }
     pid_t id = atomic_load_explicit(cached_process_id, memory_order_relaxed);

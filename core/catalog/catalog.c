@@ -41,21 +41,21 @@ const struct rf_tree_owner rf_record_owner = {retain_record, release_record};
 
 void rf_tombstones_release(struct rf_tombstones *tombstones)
 {
-    if (tombstones != NULL && --tombstones->refs == 0) {
+    if (tombstones != nullptr && --tombstones->refs == 0) {
         free(tombstones);
     }
 }
 
 void rf_ring_use_release(struct rf_ring_use *use)
 {
-    if (use != NULL && --use->refs == 0 && !atomic_load(&use->is_queued)) {
+    if (use != nullptr && --use->refs == 0 && !atomic_load(&use->is_queued)) {
         free(use);
     }
 }
 
 struct rf_group_block *rf_group_block_retain(struct rf_group_block *block)
 {
-    if (block != NULL) {
+    if (block != nullptr) {
         block->refs++;
     }
     return block;
@@ -64,8 +64,8 @@ struct rf_group_block *rf_group_block_retain(struct rf_group_block *block)
 struct rf_group_block *rf_group_block_copy(const struct rf_group_block *block)
 {
     struct rf_group_block *copy = malloc(sizeof(*copy) + block->group.name_size + 1);
-    if (copy == NULL) {
-        return NULL;
+    if (copy == nullptr) {
+        return nullptr;
     }
     *copy = *block;
     copy->refs = 1;
@@ -76,13 +76,13 @@ struct rf_group_block *rf_group_block_copy(const struct rf_group_block *block)
         (void)rf_group_block_retain(copy->without[i]);
     }
     retain_record(copy->excluded);
-    if (copy->tombstones != NULL) {
+    if (copy->tombstones != nullptr) {
         copy->tombstones->refs++;
     }
-    if (copy->ring != NULL) {
+    if (copy->ring != nullptr) {
         copy->ring->refs++;
     }
-    if (copy->use != NULL) {
+    if (copy->use != nullptr) {
         copy->use->refs++;
     }
     return copy;
@@ -91,7 +91,7 @@ struct rf_group_block *rf_group_block_copy(const struct rf_group_block *block)
 /* NOLINTNEXTLINE(misc-no-recursion): the depth is at most 3 */
 void rf_group_block_release(struct rf_group_block *block)
 {
-    if (block == NULL || --block->refs > 0) {
+    if (block == nullptr || --block->refs > 0) {
         return;
     }
     rf_tree_release(block->group.members, &rf_record_owner);
@@ -114,10 +114,10 @@ void rf_group_block_set_ring(struct rf_group_block *block, struct rf_group_ring 
     rf_group_ring_release(block->ring);
     rf_group_block_release(rf_group_block_of(group->previous));
     block->ring = ring;
-    group->previous = previous != NULL ? &previous->group : NULL;
-    group->ring = ring != NULL ? ring->ring : NULL;
-    group->owners = ring != NULL ? ring->owners : NULL;
-    group->slots = ring != NULL ? ring->slots : NULL;
+    group->previous = previous != nullptr ? &previous->group : nullptr;
+    group->ring = ring != nullptr ? ring->ring : nullptr;
+    group->owners = ring != nullptr ? ring->owners : nullptr;
+    group->slots = ring != nullptr ? ring->slots : nullptr;
 }
 
 static void retain_group(const void *item)
@@ -134,7 +134,7 @@ static const struct rf_tree_owner group_owner = {retain_group, release_group};
 
 uint32_t rf_group_default_weight(const struct rf_group *group)
 {
-    if (group == NULL || group->members_count == 0) {
+    if (group == nullptr || group->members_count == 0) {
         return RF_REPLICAS_DEFAULT;
     }
     return rf_default_weight(group->spec.placement, rf_group_member_at(group, 0)->source);
@@ -145,18 +145,19 @@ const struct rf_group *rf_group_without(const struct rf_group *group, struct rf_
     const struct rf_group_block *block = rf_group_block_of(group);
     for (size_t i = 0; i < RF_GROUP_WITHOUT_MAX; i++) {
         const struct rf_group_block *without = block->without[i];
-        if (without != NULL && rf_slice_equal_text(id, rf_record_id(without->excluded))) {
+        if (without != nullptr && rf_slice_equal_text(id, rf_record_id(without->excluded))) {
             return &without->group;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct rf_group *rf_group_oldest_for_lookups(const struct rf_group *group)
 {
     const struct rf_ring_use *use = rf_group_block_of(group)->use;
     const struct rf_group *found = rf_group_for_lookups(group);
-    return found->ring == NULL && use != NULL && use->building != NULL ? use->building : found;
+    return found->ring == nullptr && use != nullptr && use->building != nullptr ? use->building
+                                                                                : found;
 }
 
 uint64_t rf_member_hash(uint64_t seed, const char *group, struct rf_slice id)
@@ -182,7 +183,7 @@ static void push_request(struct rf_ring_use *use)
 void rf_group_request(const struct rf_group *group)
 {
     struct rf_ring_use *use = rf_group_block_of(group)->use;
-    if (use != NULL) {
+    if (use != nullptr) {
         atomic_store(&use->is_ring_wanted, true);
         push_request(use);
     }
@@ -197,8 +198,8 @@ uint64_t rf_ring_use_lookups(const struct rf_ring_use *use, uint64_t now_ns)
 
 void rf_group_add_sample(const struct rf_group *group, uint64_t now_ns)
 {
-    struct rf_ring_use *use = group != NULL ? rf_group_block_of(group)->use : NULL;
-    if (use == NULL || use->requests == NULL) { /* not cached, or from rf_group_without */
+    struct rf_ring_use *use = group != nullptr ? rf_group_block_of(group)->use : nullptr;
+    if (use == nullptr || use->requests == nullptr) { /* not cached, or from rf_group_without */
         return;
     }
     const uint64_t count = rf_ring_use_lookups(use, now_ns) + RF_LOOKUPS_PER_SAMPLE;
@@ -216,7 +217,7 @@ void rf_group_request_without(const struct rf_catalog *catalog, const struct rf_
                               struct rf_slice id, uint64_t since_ns)
 {
     struct rf_ring_use *use = rf_group_block_of(group)->use;
-    if (use == NULL) {
+    if (use == nullptr) {
         return;
     }
     /* A race only changes whose turn it is. */
@@ -257,7 +258,7 @@ static inline size_t find_slot(const struct rf_catalog_shard *shard, uint64_t ha
 {
     for (size_t at = hash & shard->mask;; at = (at + 1) & shard->mask) {
         const struct rf_group *group = shard->slots[at].group;
-        if (group == NULL ||
+        if (group == nullptr ||
             (shard->slots[at].hash == hash && has_name(group, rf_slice(name, name_size)))) {
             return at;
         }
@@ -269,20 +270,20 @@ const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const 
 {
     const uint64_t hash = hash_of_name(catalog, name, name_size);
     const struct rf_catalog_shard *shard = catalog->shards[shard_of(hash)];
-    return shard == NULL ? NULL : shard->slots[find_slot(shard, hash, name, name_size)].group;
+    return shard == nullptr ? nullptr : shard->slots[find_slot(shard, hash, name, name_size)].group;
 }
 
 /* Compares only the hash, because reading the name would wait for memory. */
 static const struct rf_group *guess_group(const struct rf_catalog *catalog, uint64_t hash)
 {
     const struct rf_catalog_shard *shard = catalog->shards[shard_of(hash)];
-    for (size_t at = hash; shard != NULL; at++) {
+    for (size_t at = hash; shard != nullptr; at++) {
         const struct rf_catalog_slot slot = shard->slots[at & shard->mask];
-        if (slot.group == NULL || slot.hash == hash) {
+        if (slot.group == nullptr || slot.hash == hash) {
             return slot.group;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /*
@@ -305,14 +306,14 @@ __attribute__((flatten)) void rf_catalog_group_batch(const struct rf_catalog *ca
     }
     for (size_t i = 0; i < count; i++) {
         const struct rf_catalog_shard *shard = catalog->shards[shard_of(hashes[i])];
-        if (shard != NULL) {
+        if (shard != nullptr) {
             __builtin_prefetch(&shard->slots[hashes[i] & shard->mask]);
         }
     }
     for (size_t i = 0; i < count; i++) {
         const struct rf_group *group = guess_group(catalog, hashes[i]);
         ret_groups[i] = group;
-        if (group != NULL) {
+        if (group != nullptr) {
             const char *name = (const char *)(rf_group_block_of(group) + 1);
             __builtin_prefetch(group);
             __builtin_prefetch(&group->used_ns);
@@ -320,14 +321,14 @@ __attribute__((flatten)) void rf_catalog_group_batch(const struct rf_catalog *ca
         }
     }
     for (size_t i = 0; i < count; i++) {
-        if (ret_groups[i] != NULL) {
+        if (ret_groups[i] != nullptr) {
             __builtin_prefetch(ret_groups[i]->ring);
             __builtin_prefetch(ret_groups[i]->owners);
         }
     }
     for (size_t i = 0; i < count; i++) {
         const struct rf_group *group = ret_groups[i];
-        if (group != NULL && RF_UNLIKELY(!has_name(group, names[i]))) {
+        if (group != nullptr && RF_UNLIKELY(!has_name(group, names[i]))) {
             ret_groups[i] = rf_catalog_group(catalog, names[i].data, names[i].size);
         }
     }
@@ -335,7 +336,7 @@ __attribute__((flatten)) void rf_catalog_group_batch(const struct rf_catalog *ca
 
 static void release_shard(struct rf_catalog_shard *shard)
 {
-    if (shard != NULL && --shard->refs == 0) {
+    if (shard != nullptr && --shard->refs == 0) {
         rf_poison(shard, sizeof(*shard) + (shard->mask + 1) * sizeof(shard->slots[0]));
         free(shard);
     }
@@ -345,7 +346,7 @@ static void release_shard(struct rf_catalog_shard *shard)
 static void insert_slot(struct rf_catalog_shard *shard, struct rf_catalog_slot slot)
 {
     size_t at = slot.hash & shard->mask;
-    while (shard->slots[at].group != NULL) {
+    while (shard->slots[at].group != nullptr) {
         at = (at + 1) & shard->mask;
     }
     shard->slots[at] = slot;
@@ -355,8 +356,8 @@ static void insert_slot(struct rf_catalog_shard *shard, struct rf_catalog_slot s
 static bool unshare_shard(struct rf_catalog_shard **ref)
 {
     struct rf_catalog_shard *old = *ref;
-    const size_t count = old == NULL ? 0 : old->count;
-    if (old != NULL && old->refs == 1 && 2 * (count + 1) <= old->mask + 1) {
+    const size_t count = old == nullptr ? 0 : old->count;
+    if (old != nullptr && old->refs == 1 && 2 * (count + 1) <= old->mask + 1) {
         return true;
     }
     size_t slots_count = 2;
@@ -365,15 +366,15 @@ static bool unshare_shard(struct rf_catalog_shard **ref)
     }
     struct rf_catalog_shard *shard =
         calloc(1, sizeof(*shard) + slots_count * sizeof(shard->slots[0]));
-    if (shard == NULL) {
+    if (shard == nullptr) {
         return false;
     }
     *shard = (struct rf_catalog_shard){.refs = 1, .count = count, .mask = slots_count - 1};
-    if (old != NULL && old->mask == shard->mask) {
+    if (old != nullptr && old->mask == shard->mask) {
         memcpy(shard->slots, old->slots, slots_count * sizeof(shard->slots[0]));
     }
-    for (size_t i = 0; old != NULL && old->mask != shard->mask && i <= old->mask; i++) {
-        if (old->slots[i].group != NULL) {
+    for (size_t i = 0; old != nullptr && old->mask != shard->mask && i <= old->mask; i++) {
+        if (old->slots[i].group != nullptr) {
             insert_slot(shard, old->slots[i]);
         }
     }
@@ -385,27 +386,27 @@ static bool unshare_shard(struct rf_catalog_shard **ref)
 bool rf_catalog_replace(struct rf_catalog *catalog, const struct rf_group *before,
                         const struct rf_group *after)
 {
-    const struct rf_group *named = after != NULL ? after : before;
-    if (named == NULL) {
+    const struct rf_group *named = after != nullptr ? after : before;
+    if (named == nullptr) {
         return true;
     }
     const uint64_t hash = hash_of_name(catalog, named->name, named->name_size);
     struct rf_catalog_shard **ref = &catalog->shards[shard_of(hash)];
     if (!unshare_shard(ref) ||
-        (after != NULL ? rf_tree_put(&catalog->groups, &group_owner, after, after->version)
-                       : rf_tree_remove(&catalog->groups, &group_owner, named->name)) < 0) {
+        (after != nullptr ? rf_tree_put(&catalog->groups, &group_owner, after, after->version)
+                          : rf_tree_remove(&catalog->groups, &group_owner, named->name)) < 0) {
         return false;
     }
     struct rf_catalog_shard *shard = *ref;
     size_t at = find_slot(shard, hash, named->name, named->name_size);
     RF_ASSERT(shard->slots[at].group == before);
     shard->slots[at] = (struct rf_catalog_slot){hash, after};
-    shard->count = shard->count + (after != NULL) - (before != NULL);
+    shard->count = shard->count + (after != nullptr) - (before != nullptr);
     /* After a removal, the entries that follow may belong in the gap. */
-    for (at = (at + 1) & shard->mask; after == NULL && shard->slots[at].group != NULL;
+    for (at = (at + 1) & shard->mask; after == nullptr && shard->slots[at].group != nullptr;
          at = (at + 1) & shard->mask) {
         const struct rf_catalog_slot moved = shard->slots[at];
-        shard->slots[at].group = NULL;
+        shard->slots[at].group = nullptr;
         insert_slot(shard, moved);
     }
     catalog->groups_count = rf_tree_count(catalog->groups);
@@ -442,8 +443,8 @@ static void free_published(struct rf_published *published)
 struct rf_catalog *rf_catalog_copy(const struct rf_catalog *catalog)
 {
     struct rf_catalog *copy = malloc(sizeof(*copy));
-    if (copy == NULL) {
-        return NULL;
+    if (copy == nullptr) {
+        return nullptr;
     }
     *copy = *catalog;
     copy->published = (struct rf_published){.free = free_published};
@@ -451,7 +452,7 @@ struct rf_catalog *rf_catalog_copy(const struct rf_catalog *catalog)
     (void)rf_tree_retain(copy->marks);
     (void)rf_exits_retain(copy->exits);
     for (size_t i = 0; i < RF_CATALOG_SHARDS; i++) {
-        if (copy->shards[i] != NULL) {
+        if (copy->shards[i] != nullptr) {
             copy->shards[i]->refs++;
         }
     }
@@ -460,7 +461,7 @@ struct rf_catalog *rf_catalog_copy(const struct rf_catalog *catalog)
 
 void rf_catalog_free(struct rf_catalog *catalog)
 {
-    if (catalog == NULL) {
+    if (catalog == nullptr) {
         return;
     }
     rf_tree_release(catalog->groups, &group_owner);
@@ -475,15 +476,15 @@ void rf_catalog_free(struct rf_catalog *catalog)
 
 bool rf_group_is_deferred(const struct rf_group *group)
 {
-    const struct rf_ring_use *use = group != NULL ? rf_group_block_of(group)->use : NULL;
-    return use != NULL && use->is_deferred;
+    const struct rf_ring_use *use = group != nullptr ? rf_group_block_of(group)->use : nullptr;
+    return use != nullptr && use->is_deferred;
 }
 
 bool rf_catalog_shows(const struct rf_catalog *catalog, const char *name, struct rf_ring_wait *wait,
                       uint64_t now_ns)
 {
     const struct rf_group *group = rf_catalog_group(catalog, name, strlen(name));
-    if (group == NULL) {
+    if (group == nullptr) {
         return true;
     }
     if (wait->version == 0) {
@@ -506,9 +507,9 @@ static void check_slots(const struct rf_group *group)
         const uint16_t slot = (uint16_t)i;
         const struct rf_ring_member *in_ring = rf_ring_member(group->ring, slot);
         const struct rf_member *member = rf_group_slot(group, slot);
-        struct rf_wire_owner_short owner = {0};
-        RF_ASSERT((in_ring == NULL) == (member == NULL));
-        if (member == NULL) {
+        struct rf_wire_owner_short owner = {};
+        RF_ASSERT((in_ring == nullptr) == (member == nullptr));
+        if (member == nullptr) {
             continue;
         }
         uint16_t found = 0;
@@ -517,7 +518,7 @@ static void check_slots(const struct rf_group *group)
         const uint32_t points_count = group->spec.placement == RF_PLACEMENT_V2
                                           ? rf_v2_points_count(member->weight)
                                           : member->weight;
-        RF_ASSERT(member->hash_key == NULL
+        RF_ASSERT(member->hash_key == nullptr
                       ? points_count == in_ring->replicas
                       : strcmp(member->hash_key, rf_ring_member_hash_key(in_ring)) == 0);
         RF_ASSERT(rf_member_is_in_ring(member));
@@ -539,7 +540,7 @@ static void check_slots(const struct rf_group *group)
 static void check_changes(const struct rf_group *group)
 {
     struct rf_tree_cursor newer = rf_group_members(group, rf_slice("", 0), group->version);
-    RF_ASSERT(rf_group_next(&newer) == NULL);
+    RF_ASSERT(rf_group_next(&newer) == nullptr);
     RF_ASSERT(group->since >= 1 && group->since <= group->version);
     RF_ASSERT(group->tombstones_count <= RF_TOMBSTONES_MAX);
     for (size_t i = 0; i < group->tombstones_count; i++) {
@@ -554,13 +555,13 @@ void rf_group_check(const struct rf_group *group)
     rf_tree_check(group->members);
     uint64_t digest = 0;
     size_t in_ring_count = 0;
-    uint32_t state_counts[RF_MEMBER_STATES_COUNT] = {0};
+    uint32_t state_counts[RF_MEMBER_STATES_COUNT] = {};
     RF_ASSERT(group->members_count >= 1 && group->members_count == rf_tree_count(group->members));
     RF_ASSERT(strlen(group->name) == group->name_size);
     RF_GROUP_EACH(member, group) {
-        RF_ASSERT(rf_member_check(member, NULL) == 0);
+        RF_ASSERT(rf_member_check(member, nullptr) == 0);
         RF_ASSERT(strcmp(member->group, group->name) == 0);
-        RF_ASSERT((member->hash_key == NULL) == rf_placement_is_by_id(group->spec.placement));
+        RF_ASSERT((member->hash_key == nullptr) == rf_placement_is_by_id(group->spec.placement));
         state_counts[member->state]++;
         if (rf_member_is_in_ring(member)) {
             digest += rf_digest_member(member);
@@ -570,11 +571,11 @@ void rf_group_check(const struct rf_group *group)
     RF_ASSERT(rf_digest_group(group->spec_text, digest) == group->digest);
     RF_ASSERT(in_ring_count == group->in_ring_count);
     RF_ASSERT(memcmp(state_counts, group->state_counts, sizeof(state_counts)) == 0);
-    RF_ASSERT((group->used_ns != NULL && group->spec.placement != RF_PLACEMENT_V2) ||
-              (group->ring == NULL) == (in_ring_count == 0));
-    RF_ASSERT(group->previous == NULL ||
+    RF_ASSERT((group->used_ns != nullptr && group->spec.placement != RF_PLACEMENT_V2) ||
+              (group->ring == nullptr) == (in_ring_count == 0));
+    RF_ASSERT(group->previous == nullptr ||
               (!rf_ring_has_shares(group->ring) && rf_ring_has_shares(group->previous->ring)));
-    if (group->ring != NULL) {
+    if (group->ring != nullptr) {
         RF_ASSERT(rf_ring_placement(group->ring) == group->spec.placement);
         check_slots(group);
     }

@@ -322,7 +322,7 @@ static inline bool rf_group_is_partial(const struct rf_group *group)
  * change, because such a writer cannot publish that fact either. */
 static inline bool rf_catalog_is_stalled(const struct rf_catalog *catalog)
 {
-    return catalog->is_stalled != NULL &&
+    return catalog->is_stalled != nullptr &&
            atomic_load_explicit(catalog->is_stalled, memory_order_relaxed);
 }
 
@@ -330,7 +330,7 @@ static inline bool rf_catalog_is_stalled(const struct rf_catalog *catalog)
 static inline bool rf_catalog_is_overdue(const struct rf_catalog *catalog,
                                          const struct rf_group *group)
 {
-    return rf_catalog_is_stalled(catalog) || (group != NULL && group->is_overdue);
+    return rf_catalog_is_stalled(catalog) || (group != nullptr && group->is_overdue);
 }
 
 /* Whether a shared group is stale because of its imported members. */
@@ -346,7 +346,7 @@ static inline enum rf_cluster_state rf_catalog_source_state(const struct rf_cata
                                                             const struct rf_group *group)
 {
     const struct rf_freshness *freshness = &catalog->freshness;
-    if (group == NULL) {
+    if (group == nullptr) {
         return rf_freshness_state(*freshness, RF_WAIT_S_MIN);
     }
     if (!rf_source_is_external(group->source)) {
@@ -411,7 +411,7 @@ static inline const struct rf_catalog *rf_catalog_of(const struct rf_published *
 static inline const struct rf_member *rf_group_member(const struct rf_group *group,
                                                       struct rf_slice id)
 {
-    return rf_tree_find(group->members, id, NULL);
+    return rf_tree_find(group->members, id, nullptr);
 }
 
 /* A member in the order of ids; `index` is below members_count. Cost: O(log members). */
@@ -453,13 +453,14 @@ uint32_t rf_group_default_weight(const struct rf_group *group);
 /* The version of the group that answers lookups now. It may have no ring. */
 static inline const struct rf_group *rf_group_for_lookups(const struct rf_group *group)
 {
-    return RF_LIKELY(group->ring != NULL) || group->previous == NULL ? group : group->previous;
+    return RF_LIKELY(group->ring != nullptr) || group->previous == nullptr ? group
+                                                                           : group->previous;
 }
 
 /* The newest version whose ring has shares, or else the group itself. */
 static inline const struct rf_group *rf_group_for_shares(const struct rf_group *group)
 {
-    return group->previous != NULL ? group->previous : group;
+    return group->previous != nullptr ? group->previous : group;
 }
 
 /* The member in a slot below rf_ring_slots_count of the group's ring, or NULL if it is free. */
@@ -475,7 +476,8 @@ uint64_t rf_group_page_serial(const struct rf_group *group, size_t number);
 /* The member that owns `hash`, or NULL if the group has no ring. */
 static inline const struct rf_member *rf_group_owner(const struct rf_group *group, uint64_t hash)
 {
-    return group->ring == NULL ? NULL : rf_group_slot(group, rf_ring_owner(group->ring, hash));
+    return group->ring == nullptr ? nullptr
+                                  : rf_group_slot(group, rf_ring_owner(group->ring, hash));
 }
 
 /* Finds a member's slot. Returns false if it has none. Cost: O(log members). */
@@ -494,7 +496,7 @@ float rf_group_share_max(const struct rf_group *group);
 static inline void rf_group_touch(const struct rf_catalog *catalog, const struct rf_group *group,
                                   uint64_t now_ns)
 {
-    if (group->used_ns == NULL) {
+    if (group->used_ns == nullptr) {
         return;
     }
     const uint64_t built_ns = catalog->ring_built_ns;

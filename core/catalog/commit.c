@@ -53,7 +53,7 @@ static bool apply_limits(const struct rf_member_table *table, struct rf_member_t
         return true;
     }
     struct candidate *candidates = calloc(totals->in_ring_count + 1, sizeof(candidates[0]));
-    if (candidates == NULL) {
+    if (candidates == nullptr) {
         return false;
     }
     size_t count = 0;
@@ -132,7 +132,7 @@ static bool list_member(struct rf_group_block *block, struct rf_wait_counts *wai
 {
     const struct rf_member resolved = rf_member_resolve(block->group.spec, *record);
     const struct rf_member *listed = rf_record_derive(record, &resolved);
-    if (listed == NULL) {
+    if (listed == nullptr) {
         return false;
     }
     count_member(block, waits, listed, 1);
@@ -190,7 +190,7 @@ static bool store_tombstones(const struct tombstones *all, struct rf_group_block
         size += rf_text_size(all->ring[i].id);
     }
     struct rf_tombstones *stored = malloc(size);
-    if (stored == NULL) {
+    if (stored == nullptr) {
         return false;
     }
     stored->refs = 1;
@@ -230,10 +230,10 @@ static struct rf_group_block *copy_current(const struct rf_member_table *table,
     const struct rf_group_block first = {
         .group = {.name = group->name,
                   .name_size = strlen(group->name),
-                  .used_ns = group->use != NULL ? &group->use->used_ns : NULL},
+                  .used_ns = group->use != nullptr ? &group->use->used_ns : nullptr},
         .use = group->use,
         .omits_owners = table->omits_owners};
-    return rf_group_block_copy(group->current != NULL ? group->current : &first);
+    return rf_group_block_copy(group->current != nullptr ? group->current : &first);
 }
 
 /* A watcher gets a snapshot with each new name. */
@@ -250,7 +250,7 @@ static void name_placement(struct rf_group_block *block, bool is_new_spec)
 
 static bool has_only_reports(const struct rf_group_block *before, const struct rf_group *after)
 {
-    if (before == NULL || before->group.fencing_token != after->fencing_token ||
+    if (before == nullptr || before->group.fencing_token != after->fencing_token ||
         before->group.source != after->source || before->group.digest != after->digest) {
         return false;
     }
@@ -272,7 +272,7 @@ static bool fill_block(const struct rf_member_table *table, struct rf_member_tab
     struct rf_group *next = &block->group;
     /* A new placement may change the weight and hash key of every member. */
     const bool resets_history =
-        group->current == NULL || rf_placement_spec_compare(next->spec, group->totals.spec) != 0;
+        group->current == nullptr || rf_placement_spec_compare(next->spec, group->totals.spec) != 0;
     next->version = table->catalog->version + 1;
     if (resets_history) {
         touch_all(&group->running);
@@ -307,12 +307,12 @@ static bool fill_block(const struct rf_member_table *table, struct rf_member_tab
 static int commit_group(struct rf_member_table *table, struct rf_member_table_group *group,
                         struct rf_error *err)
 {
-    struct rf_group_block *block = NULL;
-    struct rf_wait_counts waits = {0};
+    struct rf_group_block *block = nullptr;
+    struct rf_wait_counts waits = {};
     if (group->totals.members_count > 0) {
         waits = group->waits;
         block = copy_current(table, group);
-        if (block == NULL || !fill_block(table, group, block, &waits) ||
+        if (block == nullptr || !fill_block(table, group, block, &waits) ||
             rf_ring_cache_follow(table, group, block) < 0) {
             rf_group_block_release(block);
             rf_groups_add(table, RF_GROUPS_COMMIT_FAILED, group);
@@ -321,11 +321,11 @@ static int commit_group(struct rf_member_table *table, struct rf_member_table_gr
         }
     }
     struct rf_member_table_entry *entry;
-    while ((entry = RF_LIST_FIRST(&group->dirty, struct rf_member_table_entry, dirty)) != NULL) {
+    while ((entry = RF_LIST_FIRST(&group->dirty, struct rf_member_table_entry, dirty)) != nullptr) {
         entry->is_listed = is_listed_next(entry);
         rf_member_table_entry_clean(entry);
     }
-    if (block != NULL) {
+    if (block != nullptr) {
         RF_DEBUG_CHECK(rf_group_check(&block->group));
     }
     group->waits = waits;
@@ -341,7 +341,7 @@ static int commit_group(struct rf_member_table *table, struct rf_member_table_gr
 static void count_group(struct rf_member_table *table, const struct rf_group_block *block,
                         size_t sign)
 {
-    if (block != NULL) {
+    if (block != nullptr) {
         table->groups_digest_sum += sign * block->group.digest;
         table->waits.counts[block->group.wait_s] += (uint32_t)sign;
         table->catalog->members_count += sign * block->group.members_count;
@@ -353,12 +353,12 @@ static void count_group(struct rf_member_table *table, const struct rf_group_blo
 
 static uint64_t version_of(const struct rf_group_block *block)
 {
-    return block != NULL ? block->group.version : 0;
+    return block != nullptr ? block->group.version : 0;
 }
 
 static bool is_overdue(const struct rf_group_block *block)
 {
-    return block != NULL && block->group.is_overdue;
+    return block != nullptr && block->group.is_overdue;
 }
 
 /* Moves the current blocks into the table's own catalog. Readers see them only when the caller of
@@ -366,7 +366,7 @@ static bool is_overdue(const struct rf_group_block *block)
 static bool publish_groups(struct rf_member_table *table)
 {
     struct rf_member_table_group *group;
-    while ((group = rf_groups_next(table, RF_GROUPS_UNPUBLISHED, NULL)) != NULL) {
+    while ((group = rf_groups_next(table, RF_GROUPS_UNPUBLISHED, nullptr)) != nullptr) {
         if (!rf_catalog_replace(table->catalog, (const struct rf_group *)group->published,
                                 (const struct rf_group *)group->current)) {
             return false;
@@ -381,7 +381,7 @@ static bool publish_groups(struct rf_member_table *table)
         rf_group_block_release(group->published);
         group->published = rf_group_block_retain(group->current);
         rf_groups_remove(table, RF_GROUPS_UNPUBLISHED, group);
-        if (group->current == NULL && !rf_groups_have(table, RF_GROUPS_DIRTY, group) &&
+        if (group->current == nullptr && !rf_groups_have(table, RF_GROUPS_DIRTY, group) &&
             !rf_groups_have(table, RF_GROUPS_COMMIT_FAILED, group)) {
             rf_member_table_group_free(table, group);
         }
@@ -392,12 +392,12 @@ static bool publish_groups(struct rf_member_table *table)
 /* Sets `is_overdue` in a copy of the current block, if that is due. False: out of memory. */
 static bool mark_if_overdue(struct rf_member_table *table, struct rf_member_table_group *group)
 {
-    if (group->current == NULL || is_overdue(group->current) ||
+    if (group->current == nullptr || is_overdue(group->current) ||
         !rf_ring_cache_is_overdue(table, group)) {
         return true;
     }
     struct rf_group_block *block = rf_group_block_copy(group->current);
-    if (block == NULL) {
+    if (block == nullptr) {
         return false;
     }
     rf_ring_cache_install(table, group, block); /* it sets `is_overdue` */
@@ -410,8 +410,8 @@ static int commit_groups(struct rf_member_table *table, struct rf_error *err)
 {
     int code = 0;
     table->has_deferred = false;
-    struct rf_member_table_group *next = rf_groups_next(table, RF_GROUPS_DIRTY, NULL);
-    while (next != NULL) {
+    struct rf_member_table_group *next = rf_groups_next(table, RF_GROUPS_DIRTY, nullptr);
+    while (next != nullptr) {
         struct rf_member_table_group *group = next;
         next = rf_groups_next(table, RF_GROUPS_DIRTY, group);
         if (rf_ring_cache_defer(table, group)) {
@@ -424,15 +424,15 @@ static int commit_groups(struct rf_member_table *table, struct rf_error *err)
         const int ret = commit_group(table, group, err);
         code = ret != 0 ? ret : code;
     }
-    return code != 0 && table->queues[RF_GROUPS_UNPUBLISHED].first != NULL ? 1 : code;
+    return code != 0 && table->queues[RF_GROUPS_UNPUBLISHED].first != nullptr ? 1 : code;
 }
 
 /* Counts the new groups that could not be committed, so that the catalog does not deny them. */
 static void count_unpublished(const struct rf_member_table *table, struct rf_catalog *catalog)
 {
-    const struct rf_member_table_group *group = NULL;
-    while ((group = rf_groups_next(table, RF_GROUPS_COMMIT_FAILED, group)) != NULL) {
-        if (group->current == NULL) {
+    const struct rf_member_table_group *group = nullptr;
+    while ((group = rf_groups_next(table, RF_GROUPS_COMMIT_FAILED, group)) != nullptr) {
+        if (group->current == nullptr) {
             catalog->overdue_count++;
             catalog->freshness.has_unpublished = true;
         }
@@ -443,15 +443,15 @@ int rf_member_table_commit(struct rf_member_table *table, struct rf_catalog **re
                            struct rf_error *err)
 {
     if (!table->needs_new_version && !table->has_unversioned_changes) {
-        *ret_catalog = NULL;
+        *ret_catalog = nullptr;
         return 0;
     }
     const int code = commit_groups(table, err);
     if (code < 0) {
         return code;
     }
-    struct rf_catalog *catalog = publish_groups(table) ? rf_catalog_copy(table->catalog) : NULL;
-    if (catalog == NULL) {
+    struct rf_catalog *catalog = publish_groups(table) ? rf_catalog_copy(table->catalog) : nullptr;
+    if (catalog == nullptr) {
         return rf_error_set(err, -ENOMEM, "catalog of %zu groups", table->nonempty_groups_count);
     }
     table->catalog->version = catalog->version += table->needs_new_version;
@@ -470,8 +470,8 @@ int rf_member_table_commit(struct rf_member_table *table, struct rf_catalog **re
 /* Returns false if out of memory. */
 static bool mark_overdue(struct rf_member_table *table, enum rf_group_queue queue)
 {
-    struct rf_member_table_group *next = rf_groups_next(table, queue, NULL);
-    while (next != NULL) {
+    struct rf_member_table_group *next = rf_groups_next(table, queue, nullptr);
+    while (next != nullptr) {
         struct rf_member_table_group *group = next;
         next = rf_groups_next(table, queue, group);
         if (!mark_if_overdue(table, group)) {
@@ -483,9 +483,10 @@ static bool mark_overdue(struct rf_member_table *table, enum rf_group_queue queu
 
 bool rf_member_table_postpone_failed(struct rf_member_table *table)
 {
-    struct rf_member_table_group *group = NULL;
-    while ((group = rf_groups_next(table, RF_GROUPS_COMMIT_FAILED, group)) != NULL) {
-        if (group->use == NULL || !group->use->is_deferred) { /* a deferred retry keeps its turn */
+    struct rf_member_table_group *group = nullptr;
+    while ((group = rf_groups_next(table, RF_GROUPS_COMMIT_FAILED, group)) != nullptr) {
+        if (group->use == nullptr ||
+            !group->use->is_deferred) { /* a deferred retry keeps its turn */
             rf_groups_remove(table, RF_GROUPS_DIRTY, group);
         }
     }
@@ -500,8 +501,8 @@ bool rf_member_table_postpone_failed(struct rf_member_table *table)
 
 void rf_member_table_retry_failed(struct rf_member_table *table)
 {
-    struct rf_member_table_group *group = NULL;
-    while ((group = rf_groups_next(table, RF_GROUPS_COMMIT_FAILED, group)) != NULL) {
+    struct rf_member_table_group *group = nullptr;
+    while ((group = rf_groups_next(table, RF_GROUPS_COMMIT_FAILED, group)) != nullptr) {
         rf_groups_add(table, RF_GROUPS_DIRTY, group);
         table->needs_new_version = true;
     }

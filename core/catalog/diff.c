@@ -5,7 +5,7 @@
 
 static const struct rf_tree *members_of(const struct rf_group *group)
 {
-    return group != NULL ? group->members : NULL;
+    return group != nullptr ? group->members : nullptr;
 }
 
 /* Returns false if out of memory. */

@@ -39,7 +39,7 @@ static uint64_t digest_exceptions(const struct rf_member *member)
     uint8_t bytes[FIELD_SIZE_MAX + 1 + RF_DISABLED_SIZE_MAX];
     uint8_t *kind = put_text(bytes, member->id);
     uint64_t sum = 0;
-    if (member->disabled_points != NULL) {
+    if (member->disabled_points != nullptr) {
         const size_t size = strlen(member->disabled_points);
         RF_ASSERT(size <= RF_DISABLED_SIZE_MAX);
         *kind = 'd';
@@ -61,7 +61,7 @@ uint64_t rf_digest_member(const struct rf_member *member)
     at = put_text(at, member->id);
     at = put_text(at, member->addr);
     at = put_u(at, member->weight, 4);
-    if (member->hash_key != NULL) {
+    if (member->hash_key != nullptr) {
         at = put_text(at, member->hash_key);
     }
     char zone[RF_ZONE_SIZE];

@@ -9,7 +9,7 @@ const char *rf_cluster_state_name(enum rf_cluster_state cluster_state)
 
 bool rf_is_in_namespace(struct rf_slice group, const char *namespace)
 {
-    if (namespace == NULL) {
+    if (namespace == nullptr) {
         return true;
     }
     const size_t size = strlen(namespace);
@@ -20,7 +20,7 @@ bool rf_is_in_namespace(struct rf_slice group, const char *namespace)
 bool rf_freshness_is_away(const struct rf_freshness *freshness, enum rf_member_source source,
                           struct rf_slice group)
 {
-    if (freshness->namespaces[source] == NULL || group.size == 0) {
+    if (freshness->namespaces[source] == nullptr || group.size == 0) {
         return freshness->external_states[source] != RF_CLUSTER_CURRENT;
     }
     for (uint64_t bits = freshness->stale_namespaces[source]; bits != 0; bits &= bits - 1) {

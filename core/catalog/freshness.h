@@ -167,7 +167,7 @@ static inline struct rf_freshness rf_freshness_worst(struct rf_freshness a, stru
         worst.external_states[i] = a.external_states[i] > b.external_states[i]
                                        ? a.external_states[i]
                                        : b.external_states[i];
-        worst.namespaces[i] = a.namespaces[i] != NULL ? a.namespaces[i] : b.namespaces[i];
+        worst.namespaces[i] = a.namespaces[i] != nullptr ? a.namespaces[i] : b.namespaces[i];
         worst.stale_namespaces[i] = a.stale_namespaces[i] | b.stale_namespaces[i];
     }
     return worst;

@@ -55,7 +55,7 @@ static void set_page(struct rf_group_ring *ring, size_t number, struct page *pag
 
 static void release_page(struct page *page)
 {
-    if (page != NULL && --page->refs == 0) {
+    if (page != nullptr && --page->refs == 0) {
         rf_poison(page, page_size(page->count));
         free(page);
     }
@@ -63,7 +63,7 @@ static void release_page(struct page *page)
 
 static void release_shared(struct rf_shared_ring *shared)
 {
-    if (shared != NULL && --shared->refs == 0) {
+    if (shared != nullptr && --shared->refs == 0) {
         rf_ring_free(shared->ring);
         free(shared);
     }
@@ -71,13 +71,13 @@ static void release_shared(struct rf_shared_ring *shared)
 
 void rf_group_ring_release(struct rf_group_ring *ring)
 {
-    if (ring == NULL || --ring->refs > 0) {
+    if (ring == nullptr || --ring->refs > 0) {
         return;
     }
     for (size_t i = 0; i < ring->pages_count; i++) {
         release_page(page_at(ring, i));
     }
-    rf_tree_release(ring->in_ring, NULL);
+    rf_tree_release(ring->in_ring, nullptr);
     release_shared(ring->shared);
     free(ring);
 }
@@ -117,12 +117,12 @@ static bool add_edit(struct update *update, struct edit edit)
 /* Whether the member in an old slot has these points already. */
 static bool has_points(const struct update *update, struct edit edit)
 {
-    if (update->old == NULL || edit.value == NO_SLOT) {
+    if (update->old == nullptr || edit.value == NO_SLOT) {
         return edit.points == 0;
     }
     const struct rf_ring_member *old =
         rf_ring_member(update->old->ring, (uint16_t)(edit.value - 1));
-    return edit.member != NULL && old->replicas == edit.points &&
+    return edit.member != nullptr && old->replicas == edit.points &&
            rf_text_is_equal(old->hash_key, edit.member->hash_key) &&
            rf_text_is_equal(old->disabled_points, edit.member->disabled_points) &&
            rf_text_is_equal(old->pins, edit.member->pins);
@@ -136,7 +136,7 @@ static struct rf_weighted_member weighted(const struct rf_member *member)
 
 static bool counts_all(const struct update *update)
 {
-    return update->old == NULL || rf_placement_counts_by_group(update->group->spec.placement);
+    return update->old == nullptr || rf_placement_counts_by_group(update->group->spec.placement);
 }
 
 /* Applies the difference of two member lists to `in_ring`. Returns false if out of memory. */
@@ -150,19 +150,19 @@ static bool compare_members(struct update *update, const struct rf_tree *before)
         const struct rf_member *old = diff.before;
         const struct rf_member *member = diff.after;
         uint64_t value = NO_SLOT;
-        const bool was_in =
-            old != NULL && rf_tree_find(update->in_ring, rf_slice_text(old->id), &value) != NULL;
-        if (member != NULL && rf_member_is_in_ring(member)) {
+        const bool was_in = old != nullptr && rf_tree_find(update->in_ring, rf_slice_text(old->id),
+                                                           &value) != nullptr;
+        if (member != nullptr && rf_member_is_in_ring(member)) {
             const struct rf_weighted_member alone = weighted(member);
             struct edit edit = {.member = member, .value = (uint32_t)value};
-            is_ok = rf_tree_put(&update->in_ring, NULL, member, value) == 0 &&
+            is_ok = rf_tree_put(&update->in_ring, nullptr, member, value) == 0 &&
                     (counts_later ||
-                     (rf_placement_spec_count_points(spec, &alone, 1, &edit.points, NULL) == 0 &&
+                     (rf_placement_spec_count_points(spec, &alone, 1, &edit.points, nullptr) == 0 &&
                       add_edit(update, edit)));
         } else if (was_in) {
-            is_ok =
-                rf_tree_remove(&update->in_ring, NULL, old->id) == 0 &&
-                (update->old == NULL || add_edit(update, (struct edit){.value = (uint32_t)value}));
+            is_ok = rf_tree_remove(&update->in_ring, nullptr, old->id) == 0 &&
+                    (update->old == nullptr ||
+                     add_edit(update, (struct edit){.value = (uint32_t)value}));
         }
     }
     return is_ok;
@@ -177,19 +177,19 @@ static bool count_all(struct update *update)
     const size_t count = rf_tree_count(update->in_ring);
     struct rf_weighted_member *members = calloc(count + 1, sizeof(members[0]));
     uint32_t *points = calloc(count + 1, sizeof(points[0]));
-    bool is_ok = members != NULL && points != NULL;
+    bool is_ok = members != nullptr && points != nullptr;
     struct rf_tree_cursor cursor = rf_tree_select(update->in_ring, rf_slice("", 0), 0);
     for (size_t i = 0; is_ok && i < count; i++) {
         members[i] = weighted(rf_tree_next(&cursor));
     }
-    is_ok = is_ok &&
-            rf_placement_spec_count_points(update->group->spec, members, count, points, NULL) == 0;
+    is_ok = is_ok && rf_placement_spec_count_points(update->group->spec, members, count, points,
+                                                    nullptr) == 0;
     cursor = rf_tree_select(update->in_ring, rf_slice("", 0), 0);
     for (size_t i = 0; is_ok && i < count; i++) {
         struct edit edit = {.member = rf_tree_next(&cursor), .points = points[i]};
-        edit.value = update->old != NULL ? (uint32_t)cursor.value : NO_SLOT;
+        edit.value = update->old != nullptr ? (uint32_t)cursor.value : NO_SLOT;
         const size_t slot = edit.value - 1;
-        if (update->old == NULL || !has_points(update, edit) ||
+        if (update->old == nullptr || !has_points(update, edit) ||
             (edit.value != NO_SLOT &&
              update->old->slots[slot / RF_GROUP_PAGE_SLOTS][slot % RF_GROUP_PAGE_SLOTS] !=
                  edit.member)) {
@@ -231,7 +231,7 @@ static int change_ring(const struct update *update, const struct rf_ring_member 
                        size_t added_count, uint16_t *ret_slots, struct rf_shared_ring **ret_shared)
 {
     const struct rf_group_ring *old = update->old;
-    if (old != NULL && update->removed_count + added_count == 0 &&
+    if (old != nullptr && update->removed_count + added_count == 0 &&
         rf_ring_has_table(old->ring) == update->with_table &&
         !(rf_ring_has_overlay(old->ring) && rf_ring_can_patch(old->ring))) {
         old->shared->refs++;
@@ -239,7 +239,7 @@ static int change_ring(const struct update *update, const struct rf_ring_member 
         return 0;
     }
     struct rf_shared_ring *shared = malloc(sizeof(*shared));
-    if (shared == NULL) {
+    if (shared == nullptr) {
         return -ENOMEM;
     }
     *shared = (struct rf_shared_ring){.refs = 1};
@@ -250,17 +250,17 @@ static int change_ring(const struct update *update, const struct rf_ring_member 
                                           added_count, ret_slots};
     const int code =
         !update->with_table
-            ? rf_ring_derive(old != NULL ? old->ring : NULL, &change, &shared->ring, NULL)
-        : old == NULL
-            ? rf_ring_build(update->group->spec.placement, added, added_count, &shared->ring, NULL)
-            : rf_ring_patch_begin(old->ring, &change, &shared->ring, NULL);
+            ? rf_ring_derive(old != nullptr ? old->ring : nullptr, &change, &shared->ring, nullptr)
+        : old == nullptr ? rf_ring_build(update->group->spec.placement, added, added_count,
+                                         &shared->ring, nullptr)
+                         : rf_ring_patch_begin(old->ring, &change, &shared->ring, nullptr);
     if (code < 0) {
         free(shared);
         return code;
     }
-    if (update->patch != NULL) {
+    if (update->patch != nullptr) {
         update->patch->change = change;
-        update->patch->change.added = NULL; /* it is freed before the patch runs */
+        update->patch->change.added = nullptr; /* it is freed before the patch runs */
     }
     *ret_shared = shared;
     return 0;
@@ -272,7 +272,7 @@ static int make_ring(struct update *update, struct rf_shared_ring **ret_shared)
     const size_t count = update->edits_count + 1;
     struct rf_ring_member *added = calloc(count, sizeof(added[0]));
     update->removed_slots = calloc(2 * count, sizeof(uint16_t));
-    if (added == NULL || update->removed_slots == NULL) {
+    if (added == nullptr || update->removed_slots == nullptr) {
         free(added);
         return -ENOMEM;
     }
@@ -295,15 +295,15 @@ static struct page *unshare_page(struct rf_group_ring *ring, size_t number)
     const size_t left = rf_ring_slots_count(ring->ring) - number * RF_GROUP_PAGE_SLOTS;
     const size_t count = ring->has_encoded_owners ? MIN(left, RF_GROUP_PAGE_SLOTS) : 0;
     struct page *old = page_at(ring, number);
-    if (old != NULL && old->refs == 1) {
+    if (old != nullptr && old->refs == 1) {
         return old;
     }
     struct page *page = aligned_alloc(alignof(struct page), page_size(count));
-    if (page == NULL) {
-        return NULL;
+    if (page == nullptr) {
+        return nullptr;
     }
     *page = (struct page){.refs = 1, .count = count};
-    if (old != NULL) {
+    if (old != nullptr) {
         struct rf_wire_owner_short *owners = (void *)(page + 1);
         const size_t kept_count = old->count < count ? old->count : count;
         page->serial = old->serial;
@@ -317,7 +317,8 @@ static struct page *unshare_page(struct rf_group_ring *ring, size_t number)
 
 static bool has_same_weight_and_meta(const struct rf_member *a, const struct rf_member *b)
 {
-    return a != NULL && b != NULL && a->weight == b->weight && rf_text_is_equal(a->meta, b->meta);
+    return a != nullptr && b != nullptr && a->weight == b->weight &&
+           rf_text_is_equal(a->meta, b->meta);
 }
 
 /* `member` is NULL for a free slot. Returns false if out of memory. */
@@ -327,7 +328,7 @@ static bool write_slot(struct rf_group_ring *ring, size_t slot, const struct rf_
         return true;
     }
     struct page *page = unshare_page(ring, slot / RF_GROUP_PAGE_SLOTS);
-    if (page == NULL) {
+    if (page == nullptr) {
         return false;
     }
     const size_t at = slot % RF_GROUP_PAGE_SLOTS;
@@ -337,7 +338,7 @@ static bool write_slot(struct rf_group_ring *ring, size_t slot, const struct rf_
         page->serial = atomic_fetch_add(&last_serial, 1) + 1;
     }
     page->members[at] = member;
-    if (member != NULL && page->count > 0) {
+    if (member != nullptr && page->count > 0) {
         rf_wire_owner_short_init(&owners[at], member->id, member->addr);
     }
     return true;
@@ -347,12 +348,12 @@ static bool write_slots(struct rf_group_ring *ring, const struct update *update)
 {
     bool is_ok = true;
     for (size_t i = 0; is_ok && i < update->removed_count; i++) {
-        is_ok = write_slot(ring, update->removed_slots[i], NULL);
+        is_ok = write_slot(ring, update->removed_slots[i], nullptr);
     }
     for (size_t i = 0; is_ok && i < update->edits_count; i++) {
         const struct edit *edit = &update->edits[i];
-        if (edit->member != NULL) {
-            is_ok = rf_tree_put(&ring->in_ring, NULL, edit->member, edit->value) == 0 &&
+        if (edit->member != nullptr) {
+            is_ok = rf_tree_put(&ring->in_ring, nullptr, edit->member, edit->value) == 0 &&
                     (edit->value == NO_SLOT || write_slot(ring, edit->value - 1, edit->member));
         }
     }
@@ -365,9 +366,9 @@ static struct rf_group_ring *assemble(struct update *update, struct rf_shared_ri
     const size_t slots_count = rf_ring_slots_count(shared->ring);
     const size_t count = (slots_count + RF_GROUP_PAGE_SLOTS - 1) / RF_GROUP_PAGE_SLOTS;
     struct rf_group_ring *ring = calloc(1, sizeof(*ring) + 2 * count * sizeof(void *));
-    if (ring == NULL) {
+    if (ring == nullptr) {
         release_shared(shared);
-        return NULL;
+        return nullptr;
     }
     const bool has_encoded_owners = !rf_group_block_of(update->group)->omits_owners;
     void **pointers = (void *)(ring + 1);
@@ -384,14 +385,14 @@ static struct rf_group_ring *assemble(struct update *update, struct rf_shared_ri
         .slots = (void *)(pointers + count),
         .has_encoded_owners = has_encoded_owners,
     };
-    update->in_ring = NULL;
-    for (size_t i = 0; update->old != NULL && i < count && i < update->old->pages_count; i++) {
+    update->in_ring = nullptr;
+    for (size_t i = 0; update->old != nullptr && i < count && i < update->old->pages_count; i++) {
         page_at(update->old, i)->refs++;
         set_page(ring, i, page_at(update->old, i));
     }
     if (!write_slots(ring, update)) {
         rf_group_ring_release(ring);
-        return NULL;
+        return nullptr;
     }
     return ring;
 }
@@ -404,23 +405,23 @@ static int derive(const struct rf_group *from, const struct rf_group *group, enu
 {
     RF_ASSERT(group->in_ring_count > 0);
     struct update update = {.group = group, .with_table = method != NO_TABLE, .patch = patch};
-    if (from != NULL) {
+    if (from != nullptr) {
         const struct rf_group_ring *old = rf_group_block_of(from)->ring;
-        update.old = method == BUILD_TABLE ? NULL : old;
+        update.old = method == BUILD_TABLE ? nullptr : old;
         update.in_ring = rf_tree_retain(old->in_ring);
     }
-    struct rf_shared_ring *shared = NULL;
-    int code = compare_members(&update, from != NULL ? from->members : NULL) &&
+    struct rf_shared_ring *shared = nullptr;
+    int code = compare_members(&update, from != nullptr ? from->members : nullptr) &&
                        (!counts_all(&update) || count_all(&update))
                    ? make_ring(&update, &shared)
                    : -ENOMEM;
     if (code == 0) {
         *ret_ring = assemble(&update, shared);
-        code = *ret_ring != NULL ? 0 : -ENOMEM;
+        code = *ret_ring != nullptr ? 0 : -ENOMEM;
     }
-    rf_tree_release(update.in_ring, NULL);
+    rf_tree_release(update.in_ring, nullptr);
     free(update.edits);
-    if (patch != NULL) {
+    if (patch != nullptr) {
         patch->slots = update.removed_slots;
     } else {
         free(update.removed_slots);
@@ -431,7 +432,7 @@ static int derive(const struct rf_group *from, const struct rf_group *group, enu
 int rf_group_ring_build(const struct rf_group *from, const struct rf_group *group,
                         struct rf_group_ring **ret_ring)
 {
-    return derive(from, group, BUILD_TABLE, NULL, ret_ring);
+    return derive(from, group, BUILD_TABLE, nullptr, ret_ring);
 }
 
 struct rf_group_patch rf_group_patch_begin(const struct rf_group *from,
@@ -452,7 +453,7 @@ struct rf_group_patch rf_group_patch_begin(const struct rf_group *from,
 void rf_group_patch_run(struct rf_group_patch *patch)
 {
     if (patch->code == -EINPROGRESS) {
-        patch->code = rf_ring_patch_finish(patch->old, &patch->change, patch->ring->ring, NULL);
+        patch->code = rf_ring_patch_finish(patch->old, &patch->change, patch->ring->ring, nullptr);
     }
 }
 
@@ -461,11 +462,12 @@ bool rf_group_patch_step(struct rf_group_patch *patch, size_t work_max)
     if (patch->code != -EINPROGRESS) {
         return true;
     }
-    if (patch->patcher == NULL) {
+    if (patch->patcher == nullptr) {
         patch->patcher = rf_ring_patcher_new(patch->old, &patch->change, patch->ring->ring);
     }
-    patch->code =
-        patch->patcher != NULL ? rf_ring_patcher_step(patch->patcher, work_max, NULL) : -ENOMEM;
+    patch->code = patch->patcher != nullptr
+                      ? rf_ring_patcher_step(patch->patcher, work_max, nullptr)
+                      : -ENOMEM;
     return patch->code != -EINPROGRESS;
 }
 
@@ -484,21 +486,21 @@ int rf_group_patch_end(struct rf_group_patch *patch, struct rf_group_ring **ret_
 int rf_group_ring_derive(const struct rf_group *from, const struct rf_group *group,
                          struct rf_group_ring **ret_ring)
 {
-    return derive(from, group, NO_TABLE, NULL, ret_ring);
+    return derive(from, group, NO_TABLE, nullptr, ret_ring);
 }
 
 struct rf_group_ring *rf_group_ring_adopt(const struct rf_group *group, struct rf_ring *built)
 {
     struct rf_shared_ring *shared = malloc(sizeof(*shared));
-    if (shared == NULL) {
+    if (shared == nullptr) {
         rf_ring_free(built);
-        return NULL;
+        return nullptr;
     }
     *shared = (struct rf_shared_ring){.ring = built, .refs = 1};
     const struct rf_group_ring *old = rf_group_block_of(group)->ring;
     struct update update = {.group = group, .old = old, .in_ring = rf_tree_retain(old->in_ring)};
     struct rf_group_ring *ring = assemble(&update, shared);
-    rf_tree_release(update.in_ring, NULL);
+    rf_tree_release(update.in_ring, nullptr);
     return ring;
 }
 
@@ -512,7 +514,7 @@ uint64_t rf_group_page_serial(const struct rf_group *group, size_t number)
 bool rf_group_find_slot(const struct rf_group *group, const char *id, uint16_t *ret_slot)
 {
     uint64_t value = NO_SLOT;
-    if (group->ring != NULL) {
+    if (group->ring != nullptr) {
         (void)rf_tree_find(rf_group_block_of(group)->ring->in_ring, rf_slice_text(id), &value);
     }
     *ret_slot = (uint16_t)(value - 1);
@@ -534,7 +536,8 @@ float rf_group_share(const struct rf_group *group, const struct rf_member *membe
 float rf_group_share_max(const struct rf_group *group)
 {
     float most = 0;
-    for (size_t slot = 0; group->ring != NULL && slot < rf_ring_slots_count(group->ring); slot++) {
+    for (size_t slot = 0; group->ring != nullptr && slot < rf_ring_slots_count(group->ring);
+         slot++) {
         const float share = share_of(group->ring, (uint16_t)slot);
         most = share > most ? share : most;
     }

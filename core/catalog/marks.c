@@ -43,7 +43,7 @@ bool rf_marks_put(struct rf_tree **marks, const struct rf_mark *mark, bool is_fe
     }
     struct rf_mark_item *item =
         malloc(sizeof(*item) + rf_text_size(key) + rf_mark_texts_size(mark));
-    if (item == NULL) {
+    if (item == nullptr) {
         return false;
     }
     *item = (struct rf_mark_item){.is_fenced = is_fenced, .refs = 1};
@@ -61,7 +61,7 @@ bool rf_marks_put_fenced(struct rf_tree **marks, const char *group, const struct
     struct rf_tree *before = rf_tree_retain(*marks); /* the cursor needs an unchanging tree */
     struct rf_tree_cursor cursor = rf_tree_select(before, rf_slice_text(group), 0);
     const struct rf_mark_item *item;
-    while ((item = rf_tree_next(&cursor)) != NULL && strcmp(item->mark.group, group) == 0) {
+    while ((item = rf_tree_next(&cursor)) != nullptr && strcmp(item->mark.group, group) == 0) {
         is_complete &= !item->is_fenced || rf_tree_remove(marks, &rf_mark_owner, item->key) == 0;
     }
     rf_tree_release(before, &rf_mark_owner);
@@ -74,13 +74,13 @@ bool rf_marks_put_fenced(struct rf_tree **marks, const char *group, const struct
 const struct rf_mark *rf_marks_find(const struct rf_tree *marks, const struct rf_mark *named,
                                     bool is_fenced)
 {
-    if (marks == NULL) {
-        return NULL;
+    if (marks == nullptr) {
+        return nullptr;
     }
     char key[KEY_SIZE];
     format_key(named, is_fenced, key);
-    const struct rf_mark_item *item = rf_tree_find(marks, rf_slice_text(key), NULL);
-    return item != NULL ? &item->mark : NULL;
+    const struct rf_mark_item *item = rf_tree_find(marks, rf_slice_text(key), nullptr);
+    return item != nullptr ? &item->mark : nullptr;
 }
 
 /* ---- pins ---- */
@@ -97,20 +97,20 @@ static const struct rf_mark *next_pin(struct rf_tree_cursor *cursor, const char 
                                       bool is_fenced)
 {
     const struct rf_mark_item *item;
-    while ((item = rf_tree_next(cursor)) != NULL && item->mark.kind == RF_MARK_PIN &&
+    while ((item = rf_tree_next(cursor)) != nullptr && item->mark.kind == RF_MARK_PIN &&
            strcmp(item->mark.group, group) == 0) {
         if (item->is_fenced == is_fenced) {
             return &item->mark;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 size_t rf_marks_count_pins(const struct rf_tree *marks, const char *group, bool is_fenced)
 {
     struct rf_tree_cursor cursor = select_pins(marks, group);
     size_t count = 0;
-    while (next_pin(&cursor, group, is_fenced) != NULL) {
+    while (next_pin(&cursor, group, is_fenced) != nullptr) {
         count++;
     }
     return count;
@@ -124,12 +124,12 @@ static const char *collect_pins(const struct rf_tree *marks, const struct rf_mem
     const struct rf_mark *pin;
     size_t count = 0;
     for (size_t i = 0;
-         i < RF_PINS_MAX && (pin = next_pin(&cursor, member->group, is_fenced)) != NULL; i++) {
+         i < RF_PINS_MAX && (pin = next_pin(&cursor, member->group, is_fenced)) != nullptr; i++) {
         if (strcmp(pin->id, member->id) == 0) {
             (void)rf_pins_set_last(pins, count++, pin->position);
         }
     }
-    return count > 0 ? pins : NULL;
+    return count > 0 ? pins : nullptr;
 }
 
 /* ---- the effect on a member ---- */
@@ -158,32 +158,33 @@ static bool has_marks(const struct rf_tree *marks, const char *group)
 {
     struct rf_tree_cursor cursor = rf_tree_select(marks, rf_slice_text(group), 0);
     const struct rf_mark_item *first = rf_tree_next(&cursor);
-    return first != NULL && strcmp(first->mark.group, group) == 0;
+    return first != nullptr && strcmp(first->mark.group, group) == 0;
 }
 
 bool rf_marks_apply(const struct rf_tree *marks, struct rf_member *member,
                     char pins[RF_PINS_TEXT_SIZE])
 {
-    if (marks == NULL || !rf_member_state_is_running(member->state) ||
+    if (marks == nullptr || !rf_member_state_is_running(member->state) ||
         !has_marks(marks, member->group)) {
         return false;
     }
     const bool is_fenced = rf_source_kinds[member->source].has_fencing_tokens;
     struct rf_mark named = {.group = member->group, .id = member->id, .kind = RF_MARK_WEIGHT};
     const struct rf_mark *weight = rf_marks_find(marks, &named, is_fenced);
-    if (weight != NULL) {
+    if (weight != nullptr) {
         apply_weight(weight, member);
     }
     named.kind = RF_MARK_DRAIN;
     const struct rf_mark *drain = rf_marks_find(marks, &named, is_fenced);
-    if (drain != NULL) {
+    if (drain != nullptr) {
         apply_drain(drain, member);
     }
     named.kind = RF_MARK_REBALANCING_OFF;
-    member->is_rebalancing_off = rf_marks_find(marks, &named, is_fenced) != NULL;
+    member->is_rebalancing_off = rf_marks_find(marks, &named, is_fenced) != nullptr;
     if (member->is_rebalancing_off) {
-        member->disabled_points = NULL;
+        member->disabled_points = nullptr;
     }
     member->pins = collect_pins(marks, member, is_fenced, pins);
-    return weight != NULL || drain != NULL || member->is_rebalancing_off || member->pins != NULL;
+    return weight != nullptr || drain != nullptr || member->is_rebalancing_off ||
+           member->pins != nullptr;
 }

@@ -21,7 +21,7 @@ int rf_member_table_new(struct rf_placement_spec default_spec,
         .rings_size_max = SIZE_MAX,
         .hash_seed = rf_random_seed(), /* no output depends on it */
     });
-    if (table == NULL || catalog == NULL) {
+    if (table == nullptr || catalog == nullptr) {
         free(table);
         rf_catalog_free(catalog);
         return rf_error_set(err, -ENOMEM, "member table");
@@ -39,14 +39,14 @@ void rf_member_table_omit_encoded_owners(struct rf_member_table *table)
 
 void rf_member_table_free(struct rf_member_table *table)
 {
-    if (table == NULL) {
+    if (table == nullptr) {
         return;
     }
-    RF_ASSERT(table->jobs[RF_RING_URGENT] == NULL && table->jobs[RF_RING_NORMAL] == NULL);
+    RF_ASSERT(table->jobs[RF_RING_URGENT] == nullptr && table->jobs[RF_RING_NORMAL] == nullptr);
     RF_HASH_TABLE_EACH(group, &table->groups, struct rf_member_table_group, by_name) {
         rf_member_table_group_free(table, group);
     }
-    for (struct rf_ring_use *next = atomic_load(&table->requests.top); next != NULL;) {
+    for (struct rf_ring_use *next = atomic_load(&table->requests.top); next != nullptr;) {
         struct rf_ring_use *use = next;
         next = use->next;
         use->refs++; /* the stack has kept it allocated */
@@ -64,9 +64,9 @@ void rf_member_table_free(struct rf_member_table *table)
 static void withhold_improvement(struct rf_member_table *table, struct rf_freshness freshness)
 {
     const struct rf_catalog next = {.freshness = freshness};
-    struct rf_member_table_group *group = NULL;
-    while ((group = rf_groups_next(table, RF_GROUPS_DIRTY, group)) != NULL) {
-        if (group->current == NULL || !group->use->is_deferred) {
+    struct rf_member_table_group *group = nullptr;
+    while ((group = rf_groups_next(table, RF_GROUPS_DIRTY, group)) != nullptr) {
+        if (group->current == nullptr || !group->use->is_deferred) {
             continue;
         }
         const struct rf_group *listed = &group->current->group;
@@ -110,7 +110,7 @@ static struct rf_member_table_entry *find_entry(const struct rf_member_table *ta
 {
     struct rf_hash_table_link *link =
         rf_hash_table_find(&table->entries, hash_of(table, group, id));
-    for (; link != NULL; link = rf_hash_table_next(link)) {
+    for (; link != nullptr; link = rf_hash_table_next(link)) {
         struct rf_member_table_entry *entry =
             RF_CONTAINER(link, struct rf_member_table_entry, by_name);
         const struct rf_member *member = entry->record;
@@ -118,20 +118,20 @@ static struct rf_member_table_entry *find_entry(const struct rf_member_table *ta
             return entry;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct rf_member *rf_member_table_find(const struct rf_member_table *table, const char *group,
                                              const char *id)
 {
     const struct rf_member_table_entry *entry = find_entry(table, group, id);
-    return entry != NULL ? entry->put : NULL;
+    return entry != nullptr ? entry->put : nullptr;
 }
 
 int rf_member_table_source(const struct rf_member_table *table, const char *group, const char *id)
 {
     const struct rf_member_table_entry *entry = find_entry(table, group, id);
-    return entry == NULL ? -1 : entry->source;
+    return entry == nullptr ? -1 : entry->source;
 }
 
 bool rf_member_table_visit_running(const struct rf_member_table *table, const char *group,
@@ -139,7 +139,7 @@ bool rf_member_table_visit_running(const struct rf_member_table *table, const ch
                                    void *context)
 {
     const struct rf_member_table_group *found = rf_member_table_find_group(table, group);
-    if (found == NULL) {
+    if (found == nullptr) {
         return true;
     }
     RF_LIST_EACH(entry, &found->running, struct rf_member_table_entry, in_group) {
@@ -154,17 +154,17 @@ bool rf_member_table_is_pending(const struct rf_member_table *table, const char 
                                 const char *id)
 {
     const struct rf_member_table_entry *entry = find_entry(table, group, id);
-    if (entry != NULL) {
+    if (entry != nullptr) {
         return rf_list_has(&entry->group->dirty, &entry->dirty);
     }
     const struct rf_group *listed = rf_catalog_group(table->catalog, group, strlen(group));
-    return listed != NULL && rf_group_member(listed, rf_slice_text(id)) != NULL;
+    return listed != nullptr && rf_group_member(listed, rf_slice_text(id)) != nullptr;
 }
 
 bool rf_member_table_has_failed_ring(const struct rf_member_table *table, const char *name)
 {
     const struct rf_member_table_group *group = rf_member_table_find_group(table, name);
-    return group != NULL && rf_groups_have(table, RF_GROUPS_RING_FAILED, group);
+    return group != nullptr && rf_groups_have(table, RF_GROUPS_RING_FAILED, group);
 }
 
 static struct rf_list *list_of(const struct rf_member_table_entry *entry)
@@ -207,30 +207,31 @@ struct rf_member_table_group *rf_groups_next(const struct rf_member_table *table
                                              const struct rf_member_table_group *group)
 {
     struct rf_list_link *link =
-        group == NULL ? table->queues[queue].first : group->links[queue].next;
-    return link == NULL ? NULL : RF_CONTAINER(link - queue, struct rf_member_table_group, links);
+        group == nullptr ? table->queues[queue].first : group->links[queue].next;
+    return link == nullptr ? nullptr
+                           : RF_CONTAINER(link - queue, struct rf_member_table_group, links);
 }
 
 struct rf_member_table_group *rf_member_table_find_group(const struct rf_member_table *table,
                                                          const char *name)
 {
     struct rf_hash_table_link *link = rf_hash_table_find(&table->groups, hash_of(table, name, ""));
-    for (; link != NULL; link = rf_hash_table_next(link)) {
+    for (; link != nullptr; link = rf_hash_table_next(link)) {
         struct rf_member_table_group *group =
             RF_CONTAINER(link, struct rf_member_table_group, by_name);
         if (strcmp(group->name, name) == 0) {
             return group;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *table,
                                                  const char *group)
 {
     const struct rf_member_table_group *found = rf_member_table_find_group(table, group);
-    if (found == NULL) {
-        return (struct rf_member_table_sums){0};
+    if (found == nullptr) {
+        return (struct rf_member_table_sums){};
     }
     const struct rf_totals *totals = &found->totals;
     return (struct rf_member_table_sums){
@@ -243,7 +244,7 @@ struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *t
                          totals->unhealthy_counts[RF_FAILURE_TIMEOUT],
         .records_size = found->records_size,
         .points_count = totals->points[totals->spec.placement],
-        .is_departed = found->running.first == NULL && found->departed.first != NULL,
+        .is_departed = found->running.first == nullptr && found->departed.first != nullptr,
     };
 }
 
@@ -252,14 +253,14 @@ static struct rf_member_table_group *add_group(struct rf_member_table *table, co
 {
     const size_t name_size = strlen(name) + 1;
     struct rf_member_table_group *group = calloc(1, sizeof(*group) + name_size);
-    struct rf_ring_use *use = table->caches_rings ? calloc(1, sizeof(*use)) : NULL;
-    if (group == NULL || (table->caches_rings && use == NULL) ||
+    struct rf_ring_use *use = table->caches_rings ? calloc(1, sizeof(*use)) : nullptr;
+    if (group == nullptr || (table->caches_rings && use == nullptr) ||
         !rf_hash_table_reserve(&table->groups)) {
         free(group);
         free(use);
-        return NULL;
+        return nullptr;
     }
-    if (use != NULL) {
+    if (use != nullptr) {
         use->requests = &table->requests;
         use->refs = 1;
         use->group = group;
@@ -285,12 +286,13 @@ void rf_member_table_group_free(struct rf_member_table *table, struct rf_member_
     const struct rf_list *lists[] = {&group->running, &group->departed};
     struct rf_member_table_entry *entry;
     for (size_t i = 0; i < 2; i++) {
-        while ((entry = RF_LIST_FIRST(lists[i], struct rf_member_table_entry, in_group)) != NULL) {
+        while ((entry = RF_LIST_FIRST(lists[i], struct rf_member_table_entry, in_group)) !=
+               nullptr) {
             unlink_entry(table, entry);
             rf_member_table_entry_clean(entry);
         }
     }
-    while ((entry = RF_LIST_FIRST(&group->dirty, struct rf_member_table_entry, dirty)) != NULL) {
+    while ((entry = RF_LIST_FIRST(&group->dirty, struct rf_member_table_entry, dirty)) != nullptr) {
         rf_member_table_entry_clean(entry);
     }
     for (int i = 0; i < RF_GROUP_QUEUES_COUNT; i++) {
@@ -298,8 +300,8 @@ void rf_member_table_group_free(struct rf_member_table *table, struct rf_member_
     }
     rf_list_set(&table->tasks, &group->build_task.link, false);
     rf_list_set(&table->tasks, &group->without_task.link, false);
-    if (group->use != NULL) {
-        group->use->group = NULL;
+    if (group->use != nullptr) {
+        group->use->group = nullptr;
     }
     rf_ring_use_release(group->use);
     rf_group_block_release(group->current);
@@ -358,12 +360,12 @@ static int check_ring(const struct rf_member_table *table, const struct rf_total
                       const struct rf_member_table_entry *entry, const struct rf_member *member,
                       struct rf_error *err)
 {
-    const struct rf_member *before = entry != NULL ? entry->record : NULL;
+    const struct rf_member *before = entry != nullptr ? entry->record : nullptr;
     const enum rf_placement placement = rf_totals_winner(totals, before, member).placement;
     const uint64_t old_points_count = totals->points[totals->spec.placement];
     uint64_t points_count = totals->points[placement];
     size_t count = totals->in_ring_count;
-    if (before != NULL && rf_member_is_in_ring(before)) {
+    if (before != nullptr && rf_member_is_in_ring(before)) {
         points_count -= rf_member_points(placement, before);
         count--;
     }
@@ -375,7 +377,8 @@ static int check_ring(const struct rf_member_table *table, const struct rf_total
         (placement == RF_PLACEMENT_V2) != (totals->spec.placement == RF_PLACEMENT_V2);
     const bool grows =
         is_other_unit || points_count > old_points_count || count > totals->in_ring_count;
-    const bool stays_out = entry != NULL && entry->is_omitted && points_count == old_points_count;
+    const bool stays_out =
+        entry != nullptr && entry->is_omitted && points_count == old_points_count;
     return rf_member_table_fits(table, placement, points_count, count) || (!grows && !stays_out)
                ? 0
                : refuse_ring(member, placement, points_count, count, table->catalog->rings_size_max,
@@ -386,7 +389,7 @@ static int validate(const struct rf_member *member, struct rf_error *err)
 {
     struct rf_placement_spec vote;
     const int code = rf_member_check(member, err);
-    if (code != 0 || member->placement == NULL) {
+    if (code != 0 || member->placement == nullptr) {
         return code;
     }
     return rf_placement_spec_parse(member->placement, &vote, err);
@@ -401,26 +404,26 @@ int rf_member_table_check_put(const struct rf_member_table *table, const struct 
     }
     const struct rf_member_table_entry *entry = find_entry(table, member->group, member->id);
     const struct rf_member_table_group *group =
-        entry != NULL ? entry->group : rf_member_table_find_group(table, member->group);
-    if (entry == NULL && table->entries.count >= RF_MEMBERS_MAX) {
+        entry != nullptr ? entry->group : rf_member_table_find_group(table, member->group);
+    if (entry == nullptr && table->entries.count >= RF_MEMBERS_MAX) {
         return rf_error_set(err, RF_ELIMIT, "member %s: the limit of %d members is reached",
                             RF_QUOTED(member->id), RF_MEMBERS_MAX);
     }
-    if ((group == NULL || group->totals.members_count == 0) &&
+    if ((group == nullptr || group->totals.members_count == 0) &&
         table->nonempty_groups_count >= RF_GROUPS_MAX) {
         return rf_error_set(err, RF_ELIMIT,
                             "member %s: group %s: the limit of %d groups is reached",
                             RF_QUOTED(member->id), RF_QUOTED(member->group), RF_GROUPS_MAX);
     }
     const struct rf_totals none = {.default_spec = table->catalog->default_spec};
-    return check_ring(table, group != NULL ? &group->totals : &none, entry, member, err);
+    return check_ring(table, group != nullptr ? &group->totals : &none, entry, member, err);
 }
 
 int rf_member_table_check_vote(const struct rf_member_table *table, const struct rf_member *member,
                                struct rf_error *err)
 {
     const struct rf_member_table_group *group = rf_member_table_find_group(table, member->group);
-    if (group == NULL) {
+    if (group == nullptr) {
         return 0;
     }
     const struct rf_member *before = rf_member_table_find(table, member->group, member->id);
@@ -438,8 +441,8 @@ static bool count_change(struct rf_member_table *table, struct rf_member_table_e
     if (!rf_totals_replace(&group->totals, entry->record, member)) {
         return false;
     }
-    group->records_size += member != NULL ? rf_record_size(member) : 0;
-    group->records_size -= entry->record != NULL ? rf_record_size(entry->record) : 0;
+    group->records_size += member != nullptr ? rf_record_size(member) : 0;
+    group->records_size -= entry->record != nullptr ? rf_record_size(entry->record) : 0;
     table->nonempty_groups_count =
         table->nonempty_groups_count + (group->totals.members_count > 0) - was_used;
     table->needs_new_version = true;
@@ -453,16 +456,16 @@ static int set_record(struct rf_member_table *table, struct rf_member_table_entr
                       const struct rf_member *record)
 {
     const struct rf_member *old = entry->record;
-    if (old != NULL && rf_member_is_equal(old, record)) {
+    if (old != nullptr && rf_member_is_equal(old, record)) {
         return 0;
     }
     if (!count_change(table, entry, record)) {
         return -ENOMEM;
     }
-    struct rf_list *old_list = old != NULL ? list_of(entry) : NULL;
+    struct rf_list *old_list = old != nullptr ? list_of(entry) : nullptr;
     entry->record = rf_record_retain(record);
     if (old_list != list_of(entry)) {
-        if (old_list != NULL) {
+        if (old_list != nullptr) {
             rf_list_remove(old_list, &entry->in_group);
         }
         rf_list_append(list_of(entry), &entry->in_group);
@@ -481,7 +484,7 @@ static int set_member(struct rf_member_table *table, struct rf_member_table_entr
     const bool is_marked = rf_marks_apply(table->catalog->marks, &marked, pins);
     const struct rf_member *record =
         is_marked ? rf_record_derive(put, &marked) : rf_record_retain(put);
-    const int code = record != NULL ? set_record(table, entry, record) : -ENOMEM;
+    const int code = record != nullptr ? set_record(table, entry, record) : -ENOMEM;
     if (code >= 0) {
         /* If the entry has kept an equal record, it does not need a second one. */
         const struct rf_member *old = entry->put;
@@ -495,7 +498,7 @@ static int set_member(struct rf_member_table *table, struct rf_member_table_entr
 /* Does not allocate, so removing a member cannot fail. */
 static void remove_entry(struct rf_member_table *table, struct rf_member_table_entry *entry)
 {
-    const bool is_counted = count_change(table, entry, NULL);
+    const bool is_counted = count_change(table, entry, nullptr);
     RF_ASSERT(is_counted);
     unlink_entry(table, entry);
     if (!entry->is_listed) {
@@ -507,10 +510,11 @@ static int insert_entry(struct rf_member_table *table, uint8_t source,
                         const struct rf_member *member, struct rf_error *err)
 {
     struct rf_member_table_group *group = rf_member_table_find_group(table, member->group);
-    group = group != NULL ? group : add_group(table, member->group);
-    struct rf_member_table_entry *entry =
-        group != NULL && rf_hash_table_reserve(&table->entries) ? malloc(sizeof(*entry)) : NULL;
-    if (entry == NULL) {
+    group = group != nullptr ? group : add_group(table, member->group);
+    struct rf_member_table_entry *entry = group != nullptr && rf_hash_table_reserve(&table->entries)
+                                              ? malloc(sizeof(*entry))
+                                              : nullptr;
+    if (entry == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for a new member");
     }
     *entry = (struct rf_member_table_entry){
@@ -532,7 +536,7 @@ int rf_member_table_put_record(struct rf_member_table *table, uint8_t source,
         return code;
     }
     struct rf_member_table_entry *entry = find_entry(table, record->group, record->id);
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return insert_entry(table, source, record, err);
     }
     code = set_member(table, entry, record);
@@ -547,7 +551,7 @@ int rf_member_table_put(struct rf_member_table *table, const struct rf_member *m
                         struct rf_error *err)
 {
     const struct rf_member *record = rf_record_new(member);
-    if (record == NULL) {
+    if (record == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for a member");
     }
     const int code = rf_member_table_put_record(table, 0, record, err);
@@ -560,13 +564,13 @@ int rf_member_table_put(struct rf_member_table *table, const struct rf_member *m
 static bool refresh_member(struct rf_member_table *table, const char *group, const char *id)
 {
     struct rf_member_table_entry *entry = find_entry(table, group, id);
-    return entry == NULL || set_member(table, entry, entry->put) >= 0;
+    return entry == nullptr || set_member(table, entry, entry->put) >= 0;
 }
 
 static bool refresh_group(struct rf_member_table *table, const char *name)
 {
     const struct rf_member_table_group *group = rf_member_table_find_group(table, name);
-    if (group == NULL) {
+    if (group == nullptr) {
         return true;
     }
     RF_LIST_EACH(entry, &group->running, struct rf_member_table_entry, in_group) {
@@ -582,11 +586,11 @@ bool rf_member_table_put_mark(struct rf_member_table *table, const struct rf_mar
     struct rf_tree **marks = &table->catalog->marks;
     const struct rf_mark *old = rf_marks_find(*marks, mark, false);
     char old_id[RF_NAME_SIZE_MAX + 1]; /* a pin may move to another member */
-    (void)snprintf(old_id, sizeof(old_id), "%s", old != NULL ? old->id : "");
+    (void)snprintf(old_id, sizeof(old_id), "%s", old != nullptr ? old->id : "");
     /* Beyond the limit, one pin decides whether another applies. */
     const bool displaces =
-        mark->kind == RF_MARK_PIN && (old == NULL) != mark->is_lifted &&
-        rf_marks_count_pins(*marks, mark->group, false) + (old == NULL) > RF_PINS_MAX;
+        mark->kind == RF_MARK_PIN && (old == nullptr) != mark->is_lifted &&
+        rf_marks_count_pins(*marks, mark->group, false) + (old == nullptr) > RF_PINS_MAX;
     table->has_unversioned_changes = true;
     if (!rf_marks_put(marks, mark, false)) {
         return false;
@@ -601,7 +605,7 @@ bool rf_member_table_put_mark(struct rf_member_table *table, const struct rf_mar
 bool rf_member_table_put_fenced_marks(struct rf_member_table *table, const char *group,
                                       const struct rf_tree *marks)
 {
-    table->has_unversioned_changes |= rf_tree_count(marks) > 0 || table->catalog->marks != NULL;
+    table->has_unversioned_changes |= rf_tree_count(marks) > 0 || table->catalog->marks != nullptr;
     return rf_marks_put_fenced(&table->catalog->marks, group, marks);
 }
 
@@ -610,13 +614,13 @@ bool rf_member_table_is_drained(const struct rf_member_table *table, const struc
     const struct rf_mark drain = {.group = member->group, .id = member->id, .kind = RF_MARK_DRAIN};
     return rf_member_state_is_running(member->state) &&
            rf_marks_find(table->catalog->marks, &drain,
-                         rf_source_kinds[member->source].has_fencing_tokens) != NULL;
+                         rf_source_kinds[member->source].has_fencing_tokens) != nullptr;
 }
 
 int rf_member_table_remove(struct rf_member_table *table, const char *group, const char *id)
 {
     struct rf_member_table_entry *entry = find_entry(table, group, id);
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return 0;
     }
     remove_entry(table, entry);
@@ -627,9 +631,9 @@ void rf_member_table_set_origin(struct rf_member_table *table, const char *group
                                 struct rf_group_origin origin)
 {
     struct rf_member_table_group *found = rf_member_table_find_group(table, group);
-    if (found != NULL && (found->origin.source != origin.source ||
-                          found->origin.fencing_token != origin.fencing_token ||
-                          found->origin.has_imports != origin.has_imports)) {
+    if (found != nullptr && (found->origin.source != origin.source ||
+                             found->origin.fencing_token != origin.fencing_token ||
+                             found->origin.has_imports != origin.has_imports)) {
         found->origin = origin;
         table->needs_new_version = true;
         rf_groups_add(table, RF_GROUPS_DIRTY, found);
@@ -665,7 +669,7 @@ static bool apply_panic(struct rf_member_table *table, const struct rf_member_ta
             struct rf_member member = *entry->put;
             member.in_panic = !marked->in_panic;
             const struct rf_member *record = rf_record_derive(entry->put, &member);
-            const bool is_set = record != NULL && set_member(table, entry, record) >= 0;
+            const bool is_set = record != nullptr && set_member(table, entry, record) >= 0;
             rf_record_release(record);
             if (!is_set) {
                 return false;
@@ -694,8 +698,8 @@ bool rf_member_table_set_panic_threshold(struct rf_member_table *table, unsigned
 bool rf_member_table_update_panic(struct rf_member_table *table,
                                   rf_member_table_on_panic *on_change, void *context)
 {
-    for (struct rf_member_table_group *group = NULL;
-         (group = rf_groups_next(table, RF_GROUPS_DIRTY, group)) != NULL;) {
+    for (struct rf_member_table_group *group = nullptr;
+         (group = rf_groups_next(table, RF_GROUPS_DIRTY, group)) != nullptr;) {
         const struct rf_totals *totals = &group->totals;
         /* A new threshold reaches each registry at another time, and under the same token. */
         const struct panic panic =
@@ -712,7 +716,7 @@ bool rf_member_table_update_panic(struct rf_member_table *table,
         if (!is_applied && !apply_panic(table, group, panic)) {
             return false;
         }
-        if (is_panic != group->is_panic && on_change != NULL) {
+        if (is_panic != group->is_panic && on_change != nullptr) {
             on_change(context, group->name, is_panic);
         }
         group->is_panic = is_panic;
@@ -731,7 +735,7 @@ void rf_member_table_mark(struct rf_member_table *table)
 static bool sweep_entry(struct rf_member_table *table, struct rf_member_table_entry *entry,
                         rf_member_table_on_sweep *on_sweep, void *context)
 {
-    if (entry->generation != table->generation && on_sweep != NULL) {
+    if (entry->generation != table->generation && on_sweep != nullptr) {
         on_sweep(context, entry->group->name, entry->record->id);
     }
     const bool is_unmarked = entry->generation != table->generation; /* on_sweep may put it again */
@@ -755,10 +759,10 @@ void rf_member_table_sweep_group(struct rf_member_table *table, const char *grou
                                  rf_member_table_on_sweep *on_sweep, void *context)
 {
     struct rf_member_table_group *found = rf_member_table_find_group(table, group);
-    for (int i = 0; found != NULL && i < 2; i++) {
+    for (int i = 0; found != nullptr && i < 2; i++) {
         struct rf_member_table_entry *next = RF_LIST_FIRST(
             i == 0 ? &found->running : &found->departed, struct rf_member_table_entry, in_group);
-        for (struct rf_member_table_entry *entry; (entry = next) != NULL;) {
+        for (struct rf_member_table_entry *entry; (entry = next) != nullptr;) {
             next = RF_LIST_NEXT(entry, struct rf_member_table_entry, in_group);
             (void)sweep_entry(table, entry, on_sweep, context);
         }
@@ -767,5 +771,5 @@ void rf_member_table_sweep_group(struct rf_member_table *table, const char *grou
 
 size_t rf_member_table_sweep(struct rf_member_table *table)
 {
-    return rf_member_table_sweep_from(table, 0, NULL, NULL);
+    return rf_member_table_sweep_from(table, 0, nullptr, nullptr);
 }

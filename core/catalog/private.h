@@ -15,7 +15,7 @@
 /* The member's id, or "" for NULL. */
 static inline const char *rf_record_id(const struct rf_member *record)
 {
-    return record != NULL ? record->id : "";
+    return record != nullptr ? record->id : "";
 }
 
 /* A group's tombstones, followed by their ids. */
@@ -100,7 +100,7 @@ static inline struct rf_group_block *rf_group_block_of(const struct rf_group *gr
 
 static inline bool rf_block_is_v2(const struct rf_group_block *block)
 {
-    return block != NULL && block->group.spec.placement == RF_PLACEMENT_V2;
+    return block != nullptr && block->group.spec.placement == RF_PLACEMENT_V2;
 }
 
 /* Copies a block, with a reference to everything in it. Returns NULL if out of memory. */

@@ -60,7 +60,7 @@ static size_t slot_for(const struct rf_tree *node, struct rf_slice key)
 
 struct rf_tree *rf_tree_retain(struct rf_tree *tree)
 {
-    if (tree != NULL) {
+    if (tree != nullptr) {
         tree->refs++;
     }
     return tree;
@@ -71,7 +71,7 @@ static void retain_slots(const struct rf_tree *node, const struct rf_tree_owner 
     for (size_t i = 0; i < node->count; i++) {
         if (node->height > 0) {
             node->slots[i].child->refs++;
-        } else if (owner != NULL) {
+        } else if (owner != nullptr) {
             owner->retain(node->slots[i].item);
         }
     }
@@ -81,13 +81,13 @@ static void retain_slots(const struct rf_tree *node, const struct rf_tree_owner 
 
 void rf_tree_release(struct rf_tree *tree, const struct rf_tree_owner *owner)
 {
-    if (tree == NULL || --tree->refs > 0) {
+    if (tree == nullptr || --tree->refs > 0) {
         return;
     }
     for (size_t i = 0; i < tree->count; i++) {
         if (tree->height > 0) {
             rf_tree_release(tree->slots[i].child, owner);
-        } else if (owner != NULL) {
+        } else if (owner != nullptr) {
             owner->release(tree->slots[i].item);
         }
     }
@@ -101,7 +101,7 @@ static struct rf_tree *allocate(const struct rf_tree *head, size_t count)
     const size_t capacity = roundup(count, 2); /* mimalloc's size classes are 32 bytes apart */
     RF_ASSERT(capacity <= FANOUT);
     struct rf_tree *node = malloc(sizeof(*node) + capacity * sizeof(node->slots[0]));
-    if (node != NULL) {
+    if (node != nullptr) {
         *node = *head;
         node->refs = 1;
         node->capacity = (uint8_t)capacity;
@@ -120,7 +120,7 @@ static bool make_writable(struct rf_tree **node, const struct rf_tree_owner *own
         return true;
     }
     struct rf_tree *copy = allocate(old, count);
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return false;
     }
     memcpy(copy->slots, old->slots, old->count * sizeof(old->slots[0]));
@@ -166,7 +166,7 @@ static struct rf_tree *node_new(unsigned height, const struct slot *slots, size_
     RF_ASSERT(height < RF_TREE_HEIGHT_MAX);
     const struct rf_tree head = {.height = (uint8_t)height, .count = (uint16_t)count};
     struct rf_tree *node = allocate(&head, count);
-    if (node != NULL) {
+    if (node != nullptr) {
         for (size_t i = 0; i < count; i++) {
             node->slots[i] = slots[i];
             node->items_count += height == 0 ? 1 : slots[i].child->items_count;
@@ -184,7 +184,7 @@ static bool split(struct rf_tree *node, size_t at, const struct rf_tree_owner *o
     }
     struct rf_tree *left = node->slots[at].child;
     struct rf_tree *right = node_new(left->height, &left->slots[FANOUT / 2], FANOUT / 2);
-    if (right == NULL) {
+    if (right == nullptr) {
         return false;
     }
     left->count = FANOUT / 2;
@@ -217,7 +217,7 @@ static int put_below(struct rf_tree **ref, const struct rf_tree_owner *owner, st
     } else if (compare(key, node->slots[at].item) != 0) {
         insert_slots(node, at + (compare(key, node->slots[at].item) > 0), &slot, 1);
     } else {
-        if (owner != NULL) {
+        if (owner != nullptr) {
             owner->release(node->slots[at].item);
         }
         node->slots[at] = slot;
@@ -233,21 +233,21 @@ int rf_tree_put(struct rf_tree **tree, const struct rf_tree_owner *owner, const 
 {
     RF_ASSERT(value > 0);
     const struct slot slot = {.item = item, .value = value};
-    const bool is_first = *tree == NULL;
+    const bool is_first = *tree == nullptr;
     if (is_first || (*tree)->count == FANOUT) {
         const struct slot only = is_first ? slot : slot_of(*tree);
         struct rf_tree *root = node_new(is_first ? 0 : (*tree)->height + 1U, &only, 1);
-        if (root == NULL) {
+        if (root == nullptr) {
             return -ENOMEM;
         }
         *tree = root;
     }
-    if (owner != NULL) {
+    if (owner != nullptr) {
         owner->retain(item); /* first, since it may replace itself */
     }
     const int code =
         is_first ? 0 : put_below(tree, owner, rf_slice_text(*(const char *const *)item), slot);
-    if (code < 0 && owner != NULL) {
+    if (code < 0 && owner != nullptr) {
         owner->release(item);
     }
     return code < 0 ? code : 0;
@@ -285,7 +285,7 @@ static bool remove_below(struct rf_tree **ref, const struct rf_tree_owner *owner
     struct rf_tree *node = *ref;
     const size_t at = slot_for(node, key);
     if (node->height == 0) {
-        if (owner != NULL) {
+        if (owner != nullptr) {
             owner->release(node->slots[at].item);
         }
         delete_slot(node, at);
@@ -305,12 +305,12 @@ static bool remove_below(struct rf_tree **ref, const struct rf_tree_owner *owner
 
 int rf_tree_remove(struct rf_tree **tree, const struct rf_tree_owner *owner, const char *key)
 {
-    if (rf_tree_find(*tree, rf_slice_text(key), NULL) == NULL) {
+    if (rf_tree_find(*tree, rf_slice_text(key), nullptr) == nullptr) {
         return 0;
     }
     if ((*tree)->items_count == 1) {
         rf_tree_release(*tree, owner);
-        *tree = NULL;
+        *tree = nullptr;
         return 0;
     }
     if (!remove_below(tree, owner, rf_slice_text(key))) {
@@ -326,7 +326,7 @@ int rf_tree_remove(struct rf_tree **tree, const struct rf_tree_owner *owner, con
 
 void rf_tree_check(const struct rf_tree *tree)
 {
-    if (tree == NULL) {
+    if (tree == nullptr) {
         return;
     }
     RF_ASSERT(tree->count >= 1 && tree->count <= tree->capacity && tree->capacity <= FANOUT);
@@ -352,22 +352,22 @@ void rf_tree_check(const struct rf_tree *tree)
 
 size_t rf_tree_count(const struct rf_tree *tree)
 {
-    return tree == NULL ? 0 : tree->items_count;
+    return tree == nullptr ? 0 : tree->items_count;
 }
 
 const void *rf_tree_find(const struct rf_tree *tree, struct rf_slice key, uint64_t *ret_value)
 {
-    if (tree == NULL) {
-        return NULL;
+    if (tree == nullptr) {
+        return nullptr;
     }
     while (tree->height > 0) {
         tree = tree->slots[slot_for(tree, key)].child;
     }
     const struct slot *slot = &tree->slots[slot_for(tree, key)];
     if (compare(key, slot->item) != 0) {
-        return NULL;
+        return nullptr;
     }
-    if (ret_value != NULL) {
+    if (ret_value != nullptr) {
         *ret_value = slot->value;
     }
     return slot->item;
@@ -375,7 +375,7 @@ const void *rf_tree_find(const struct rf_tree *tree, struct rf_slice key, uint64
 
 const void *rf_tree_at(const struct rf_tree *tree, size_t index)
 {
-    RF_ASSERT(tree != NULL && index < tree->items_count);
+    RF_ASSERT(tree != nullptr && index < tree->items_count);
     while (tree->height > 0) {
         const struct slot *slot = tree->slots;
         for (; index >= slot->child->items_count; slot++) {
@@ -391,10 +391,10 @@ struct rf_tree_cursor rf_tree_select(const struct rf_tree *tree, struct rf_slice
                                      uint64_t above)
 {
     struct rf_tree_cursor cursor = {.above = above};
-    while (tree != NULL) {
+    while (tree != nullptr) {
         const size_t count = after.size == 0 ? 0 : count_up_to(tree, after);
         cursor.path[cursor.depth++] = (struct rf_tree_step){tree, count};
-        tree = tree->height > 0 && count > 0 ? tree->slots[count - 1].child : NULL;
+        tree = tree->height > 0 && count > 0 ? tree->slots[count - 1].child : nullptr;
     }
     return cursor;
 }
@@ -408,7 +408,7 @@ static struct rf_tree_step *peek(struct rf_tree_cursor *cursor)
             return step;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void descend(struct rf_tree_cursor *cursor, struct rf_tree_step *step)
@@ -418,7 +418,7 @@ static void descend(struct rf_tree_cursor *cursor, struct rf_tree_step *step)
 
 const void *rf_tree_next(struct rf_tree_cursor *cursor)
 {
-    for (struct rf_tree_step *step; (step = peek(cursor)) != NULL;) {
+    for (struct rf_tree_step *step; (step = peek(cursor)) != nullptr;) {
         const struct slot *slot = &step->node->slots[step->at];
         if (slot->value <= cursor->above) {
             step->at++;
@@ -430,7 +430,7 @@ const void *rf_tree_next(struct rf_tree_cursor *cursor)
             return slot->item;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct rf_tree_diff rf_tree_compare(const struct rf_tree *before, const struct rf_tree *after)
@@ -443,14 +443,14 @@ struct rf_tree_diff rf_tree_compare(const struct rf_tree *before, const struct r
 /* Takes the smaller of two items, or both if their keys are equal. One step may be NULL. */
 static void take_items(struct rf_tree_diff *diff, struct rf_tree_step *a, struct rf_tree_step *b)
 {
-    const void *before = a == NULL ? NULL : a->node->slots[a->at].item;
-    const void *after = b == NULL ? NULL : b->node->slots[b->at].item;
-    const int order = a == NULL ? 1
-                      : b == NULL
+    const void *before = a == nullptr ? nullptr : a->node->slots[a->at].item;
+    const void *after = b == nullptr ? nullptr : b->node->slots[b->at].item;
+    const int order = a == nullptr ? 1
+                      : b == nullptr
                           ? -1
                           : strcmp(*(const char *const *)before, *(const char *const *)after);
-    diff->before = order <= 0 ? a->node->slots[a->at++].item : NULL;
-    diff->after = order >= 0 ? b->node->slots[b->at++].item : NULL;
+    diff->before = order <= 0 ? a->node->slots[a->at++].item : nullptr;
+    diff->after = order >= 0 ? b->node->slots[b->at++].item : nullptr;
 }
 
 bool rf_tree_diff_next(struct rf_tree_diff *diff)
@@ -458,16 +458,17 @@ bool rf_tree_diff_next(struct rf_tree_diff *diff)
     for (;;) {
         struct rf_tree_step *a = peek(&diff->cursors[0]);
         struct rf_tree_step *b = peek(&diff->cursors[1]);
-        if (a == NULL && b == NULL) {
+        if (a == nullptr && b == nullptr) {
             return false;
         }
-        if (a != NULL && b != NULL && a->node->slots[a->at].item == b->node->slots[b->at].item) {
+        if (a != nullptr && b != nullptr &&
+            a->node->slots[a->at].item == b->node->slots[b->at].item) {
             a->at++; /* the same item, or the same subtree */
             b->at++;
-        } else if (a != NULL && a->node->height > 0 &&
-                   (b == NULL || a->node->height >= b->node->height)) {
+        } else if (a != nullptr && a->node->height > 0 &&
+                   (b == nullptr || a->node->height >= b->node->height)) {
             descend(&diff->cursors[0], a);
-        } else if (b != NULL && b->node->height > 0) {
+        } else if (b != nullptr && b->node->height > 0) {
             descend(&diff->cursors[1], b);
         } else {
             take_items(diff, a, b);

@@ -72,8 +72,8 @@ const void *rf_tree_next(struct rf_tree_cursor *cursor);
 #define RF_TREE_EACH(type, item, tree)                                                   \
     for (struct rf_tree_cursor item##_cursor = rf_tree_select(tree, rf_slice("", 0), 0), \
                                *item##_once = &item##_cursor;                            \
-         item##_once != NULL; item##_once = NULL)                                        \
-        for (const type *item; ((item) = rf_tree_next(&item##_cursor)) != NULL;)
+         item##_once != nullptr; item##_once = nullptr)                                  \
+        for (const type *item; ((item) = rf_tree_next(&item##_cursor)) != nullptr;)
 
 /* A comparison of two trees. */
 struct rf_tree_diff {

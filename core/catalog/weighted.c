@@ -13,7 +13,7 @@ int rf_weighted_ring_init(struct rf_placement_spec spec, const struct rf_weighte
     uint32_t *counts = calloc(members_count + 1, sizeof(counts[0]));
     struct rf_ring_member *placed = calloc(members_count + 1, sizeof(placed[0]));
     struct rf_weighted_ring made = {.indexes = calloc(members_count + 1, sizeof(size_t))};
-    int code = counts == NULL || placed == NULL || made.indexes == NULL
+    int code = counts == nullptr || placed == nullptr || made.indexes == nullptr
                    ? rf_error_set(err, -ENOMEM, "no memory for %zu members", members_count)
                    : rf_placement_spec_count_points(spec, members, members_count, counts, err);
     size_t slots_count = 0;
@@ -22,14 +22,14 @@ int rf_weighted_ring_init(struct rf_placement_spec spec, const struct rf_weighte
             const struct rf_weighted_member *member = &members[i];
             const bool is_v2 = spec.placement == RF_PLACEMENT_V2;
             placed[slots_count] = (struct rf_ring_member){member->id, counts[i], member->hash_key,
-                                                          is_v2 ? member->disabled_points : NULL,
-                                                          is_v2 ? member->pins : NULL};
+                                                          is_v2 ? member->disabled_points : nullptr,
+                                                          is_v2 ? member->pins : nullptr};
             made.indexes[slots_count++] = i;
         }
     }
     if (slots_count > 0 && spec.placement == RF_PLACEMENT_V2) {
         const struct rf_ring_change change = {.added = placed, .added_count = slots_count};
-        code = rf_ring_derive(NULL, &change, &made.ring, err);
+        code = rf_ring_derive(nullptr, &change, &made.ring, err);
     } else if (slots_count > 0) {
         code = rf_ring_build(spec.placement, placed, slots_count, &made.ring, err);
     }
@@ -47,7 +47,7 @@ void rf_weighted_ring_fini(struct rf_weighted_ring *weighted)
 {
     rf_ring_free(weighted->ring);
     free(weighted->indexes);
-    *weighted = (struct rf_weighted_ring){0};
+    *weighted = (struct rf_weighted_ring){};
 }
 
 static int compare_indexes(const void *a, const void *b)
@@ -59,12 +59,13 @@ static int compare_indexes(const void *a, const void *b)
 
 unsigned __int128 rf_weighted_ring_share(const struct rf_weighted_ring *weighted, size_t index)
 {
-    if (weighted->ring == NULL) {
+    if (weighted->ring == nullptr) {
         return 0;
     }
     const size_t *found = bsearch(&index, weighted->indexes, rf_ring_slots_count(weighted->ring),
                                   sizeof(index), compare_indexes);
-    return found == NULL ? 0 : rf_ring_share(weighted->ring, (uint16_t)(found - weighted->indexes));
+    return found == nullptr ? 0
+                            : rf_ring_share(weighted->ring, (uint16_t)(found - weighted->indexes));
 }
 
 size_t rf_ring_candidates_select(const struct rf_ring_candidate *candidates, size_t count,
@@ -95,7 +96,7 @@ int rf_group_next_members(const struct rf_group *group, struct rf_weighted_membe
 {
     struct rf_ring_candidate *candidates = calloc(group->members_count, sizeof(candidates[0]));
     struct rf_weighted_member *members = calloc(group->members_count, sizeof(members[0]));
-    if (candidates == NULL || members == NULL) {
+    if (candidates == nullptr || members == nullptr) {
         free(candidates);
         free(members);
         return -ENOMEM;

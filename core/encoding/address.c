@@ -24,7 +24,7 @@ static const uint8_t *ipv4_of(const struct rf_address *address)
         memcmp(address->ip, mapped_prefix, sizeof(mapped_prefix)) == 0) {
         return address->ip + sizeof(mapped_prefix);
     }
-    return NULL;
+    return nullptr;
 }
 
 bool rf_address_equal(const struct rf_address *a, const struct rf_address *b)
@@ -36,8 +36,8 @@ struct rf_address rf_address_unmapped(const struct rf_address *address)
 {
     const uint8_t *ipv4 = ipv4_of(address);
     struct rf_address unmapped = {.port = address->port};
-    unmapped.ip_size = ipv4 != NULL ? IPV4_SIZE : address->ip_size;
-    memcpy(unmapped.ip, ipv4 != NULL ? ipv4 : address->ip, unmapped.ip_size);
+    unmapped.ip_size = ipv4 != nullptr ? IPV4_SIZE : address->ip_size;
+    memcpy(unmapped.ip, ipv4 != nullptr ? ipv4 : address->ip, unmapped.ip_size);
     return unmapped;
 }
 
@@ -54,10 +54,11 @@ struct rf_address rf_address_prefix(const struct rf_address *address)
 const char *rf_address_format(const struct rf_address *address, char text[RF_ADDRESS_TEXT_SIZE])
 {
     char ip[INET6_ADDRSTRLEN];
-    if (address->ip_size == IPV4_SIZE && inet_ntop(AF_INET, address->ip, ip, sizeof(ip)) != NULL) {
+    if (address->ip_size == IPV4_SIZE &&
+        inet_ntop(AF_INET, address->ip, ip, sizeof(ip)) != nullptr) {
         (void)snprintf(text, RF_ADDRESS_TEXT_SIZE, "%s:%u", ip, address->port);
     } else if (address->ip_size == IPV6_SIZE &&
-               inet_ntop(AF_INET6, address->ip, ip, sizeof(ip)) != NULL) {
+               inet_ntop(AF_INET6, address->ip, ip, sizeof(ip)) != nullptr) {
         (void)snprintf(text, RF_ADDRESS_TEXT_SIZE, "[%s]:%u", ip, address->port);
     } else {
         (void)snprintf(text, RF_ADDRESS_TEXT_SIZE, "-");
@@ -69,7 +70,7 @@ bool rf_address_is_wildcard(const struct rf_address *address)
 {
     static const uint8_t zeros[IPV6_SIZE];
     const uint8_t *ipv4 = ipv4_of(address);
-    return ipv4 != NULL
+    return ipv4 != nullptr
                ? memcmp(ipv4, zeros, IPV4_SIZE) == 0
                : address->ip_size == IPV6_SIZE && memcmp(address->ip, zeros, IPV6_SIZE) == 0;
 }
@@ -78,7 +79,7 @@ socklen_t rf_address_to_sockaddr(const struct rf_address *address, struct sockad
 {
     const uint8_t *ipv4 = ipv4_of(address);
     memset(ret, 0, sizeof(*ret));
-    if (ipv4 != NULL) {
+    if (ipv4 != nullptr) {
         struct sockaddr_in sin = {.sin_family = AF_INET, .sin_port = htons(address->port)};
         memcpy(&sin.sin_addr, ipv4, IPV4_SIZE);
         memcpy(ret, &sin, sizeof(sin));
@@ -95,7 +96,7 @@ socklen_t rf_address_to_sockaddr(const struct rf_address *address, struct sockad
 
 void rf_address_from_sockaddr(const struct sockaddr *sockaddr, struct rf_address *ret_address)
 {
-    struct rf_address address = {0};
+    struct rf_address address = {};
     if (sockaddr->sa_family == AF_INET) {
         struct sockaddr_in sin;
         memcpy(&sin, sockaddr, sizeof(sin));
@@ -125,22 +126,22 @@ static int split(const char *text, struct parts *ret, struct rf_error *err)
     char quoted[RF_QUOTE_SIZE];
     struct parts parts = {.host = text, .host_size = strlen(text)};
     const char *colon = strchr(text, ':');
-    if (strstr(text, "://") != NULL) {
+    if (strstr(text, "://") != nullptr) {
         return rf_error_set(err, -EINVAL, "address %s: expected HOST:PORT, not a URL",
                             rf_text_quote(text, quoted));
     }
     if (text[0] == '[') {
         const char *bracket = strchr(text, ']');
-        if (bracket == NULL || (bracket[1] != '\0' && bracket[1] != ':')) {
+        if (bracket == nullptr || (bracket[1] != '\0' && bracket[1] != ':')) {
             return rf_error_set(err, -EINVAL, "address %s: expected [IPV6]:PORT",
                                 rf_text_quote(text, quoted));
         }
         parts.is_bracketed = true;
         parts.host = text + 1;
         parts.host_size = (size_t)(bracket - parts.host);
-        parts.port = bracket[1] == ':' ? bracket + 2 : NULL;
-    } else if (colon != NULL) {
-        if (strchr(colon + 1, ':') != NULL) {
+        parts.port = bracket[1] == ':' ? bracket + 2 : nullptr;
+    } else if (colon != nullptr) {
+        if (strchr(colon + 1, ':') != nullptr) {
             return rf_error_set(err, -EINVAL,
                                 "address %s: an IPv6 address goes in brackets: [IPV6]:PORT",
                                 rf_text_quote(text, quoted));
@@ -181,7 +182,7 @@ static int check_host(const char *text, const struct parts *parts, const char *h
         return rf_error_set(err, -EINVAL, "address %s: the brackets must contain an IPv6 address",
                             rf_text_quote(text, quoted));
     }
-    if (!rf_text_is_clean(host) || strpbrk(host, " []/@") != NULL) {
+    if (!rf_text_is_clean(host) || strpbrk(host, " []/@") != nullptr) {
         return rf_error_set(err, -EINVAL, "address %s: invalid characters in the host name",
                             rf_text_quote(text, quoted));
     }
@@ -192,13 +193,13 @@ static int parse(const char *text, uint16_t default_port, bool is_bind, struct r
                  struct rf_error *err)
 {
     char quoted[RF_QUOTE_SIZE];
-    struct parts parts = {0}; /* gcc -O2 cannot see that rf_error_set returns its code */
+    struct parts parts = {}; /* gcc -O2 cannot see that rf_error_set returns its code */
     struct rf_host_port host_port = {.port = default_port};
     int code = split(text, &parts, err);
     if (code != 0) {
         return code;
     }
-    if (parts.port == NULL && (default_port == 0 || text[0] == '\0')) {
+    if (parts.port == nullptr && (default_port == 0 || text[0] == '\0')) {
         return rf_error_set(err, -EINVAL, "address %s: no port, expected HOST:PORT or [IPV6]:PORT",
                             rf_text_quote(text, quoted));
     }
@@ -208,7 +209,7 @@ static int parse(const char *text, uint16_t default_port, bool is_bind, struct r
     }
     memcpy(host_port.host, parts.host, parts.host_size);
     code = check_host(text, &parts, host_port.host, is_bind, err);
-    if (code == 0 && parts.port != NULL) {
+    if (code == 0 && parts.port != nullptr) {
         code = parse_port(text, parts.port, is_bind ? 0 : 1, &host_port.port, err);
     }
     if (code == 0) {
@@ -251,7 +252,7 @@ int rf_host_port_parse_entry(const char *text, uint16_t default_port, struct rf_
 const char *rf_host_port_format(const struct rf_host_port *host_port,
                                 char text[RF_HOST_PORT_TEXT_SIZE])
 {
-    bool is_ipv6 = strchr(host_port->host, ':') != NULL;
+    bool is_ipv6 = strchr(host_port->host, ':') != nullptr;
     (void)snprintf(text, RF_HOST_PORT_TEXT_SIZE, is_ipv6 ? "[%s]:%u" : "%s:%u", host_port->host,
                    (unsigned)host_port->port);
     return text;
@@ -260,7 +261,7 @@ const char *rf_host_port_format(const struct rf_host_port *host_port,
 size_t rf_ip_parse(const void *text, size_t size, uint32_t ret_words[4])
 {
     char copy[INET6_ADDRSTRLEN] = "";
-    if (size == 0 || size >= sizeof(copy) || memchr(text, '\0', size) != NULL) {
+    if (size == 0 || size >= sizeof(copy) || memchr(text, '\0', size) != nullptr) {
         return 0;
     }
     memcpy(copy, text, size);
@@ -277,7 +278,7 @@ bool rf_host_is_ip(const char *host)
 
 bool rf_host_is_any(const char *host)
 {
-    struct rf_address address = {0};
+    struct rf_address address = {};
     if (inet_pton(AF_INET, host, address.ip) == 1) {
         address.ip_size = IPV4_SIZE;
     } else if (inet_pton(AF_INET6, host, address.ip) == 1) {
@@ -290,12 +291,12 @@ int rf_host_port_resolve(const struct rf_host_port *host_port, struct rf_address
                          int addresses_max, struct rf_error *err)
 {
     struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
-    struct addrinfo *list = NULL;
+    struct addrinfo *list = nullptr;
     if (host_port->host[0] == '\0') {
         addresses[0] = (struct rf_address){.ip_size = IPV4_SIZE, .port = host_port->port};
         return 1;
     }
-    const int status = getaddrinfo(host_port->host, NULL, &hints, &list);
+    const int status = getaddrinfo(host_port->host, nullptr, &hints, &list);
     char quoted[RF_QUOTE_SIZE];
     if (status != 0) {
         const char *why = status == EAI_SYSTEM ? rf_strerror(-errno) : gai_strerror(status);
@@ -303,7 +304,7 @@ int rf_host_port_resolve(const struct rf_host_port *host_port, struct rf_address
                             rf_text_quote(host_port->host, quoted), why);
     }
     int count = 0;
-    for (const struct addrinfo *info = list; info != NULL && count < addresses_max;
+    for (const struct addrinfo *info = list; info != nullptr && count < addresses_max;
          info = info->ai_next) {
         struct rf_address address;
         rf_address_from_sockaddr(info->ai_addr, &address);
@@ -359,7 +360,7 @@ bool rf_address_is_local(const struct rf_address *address)
 
 bool rf_host_is_local_ip(const char *host)
 {
-    struct rf_address address = {0};
+    struct rf_address address = {};
     address.ip_size = inet_pton(AF_INET, host, address.ip) == 1    ? 4
                       : inet_pton(AF_INET6, host, address.ip) == 1 ? 16
                                                                    : 0;

@@ -30,7 +30,7 @@ int rf_base64_decode(const char *text, size_t text_size, void *ret_data, size_t 
     }
     /* libcrypto accepts '=' anywhere, skips surrounding white space, and always writes three
      * bytes per group. */
-    if (memchr(text, '=', text_size - padding) != NULL) {
+    if (memchr(text, '=', text_size - padding) != nullptr) {
         return -EINVAL;
     }
     for (size_t used = 0; used < size; used += 3, text += 4) {

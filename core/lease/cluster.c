@@ -419,7 +419,7 @@ static struct rf_lease_confirmation confirmation_at(const struct rf_leases *leas
 /* Tells the workers which of their leases a majority confirms. */
 static void publish_confirmation(struct rf_leases *leases)
 {
-    if (leases->renewals == NULL) {
+    if (leases->renewals == nullptr) {
         return;
     }
     const uint64_t now_ns = leases->time.now_ns;
@@ -619,16 +619,16 @@ bool rf_leases_peer_digest(const struct rf_leases *leases, const char *name, uin
 struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf_lease_time time)
 {
     struct rf_leases *leases = calloc(1, sizeof(*leases));
-    if (leases == NULL) {
-        return NULL;
+    if (leases == nullptr) {
+        return nullptr;
     }
     leases->time = time;
     leases->started_ns = time.now_ns;
     leases->members_seed = rf_random_seed();
     struct rf_lease_table *own = leases->own = rf_lease_table_get(leases, config->run);
-    if (own == NULL) {
+    if (own == nullptr) {
         free(leases);
-        return NULL;
+        return nullptr;
     }
     (void)snprintf(own->name, sizeof(own->name), "%s", config->name);
     own->is_complete = own->is_heard = true;
@@ -654,8 +654,8 @@ int rf_leases_restore(struct rf_leases *leases, const struct rf_lease *member)
     const struct rf_lease_value value = {.lease = member};
     struct rf_lease_member *kept =
         rf_lease_member_get(leases, member->member.group, member->member.id);
-    struct rf_lease_record *record = kept != NULL ? rf_lease_record_new(kept, &value) : NULL;
-    if (record == NULL) {
+    struct rf_lease_record *record = kept != nullptr ? rf_lease_record_new(kept, &value) : nullptr;
+    if (record == nullptr) {
         return -ENOMEM;
     }
     rf_lease_keep(leases, record);
@@ -670,10 +670,10 @@ uint64_t rf_leases_leave(struct rf_leases *leases)
 
 void rf_leases_free(struct rf_leases *leases)
 {
-    if (leases == NULL) {
+    if (leases == nullptr) {
         return;
     }
-    leases->own = NULL;
+    leases->own = nullptr;
     while (leases->tables_count > 0) {
         rf_lease_table_drop(leases, 0);
     }

@@ -32,9 +32,9 @@ RfPeer__Record rf_lease_fields_encode(const struct rf_lease *lease)
     RfPeer__Record record = RF_PEER__RECORD__INIT;
     RF_FIELD_EACH(field, rf_lease_fields, 0) {
         const struct rf_field *place = &record_fields[field - rf_lease_fields];
-        if (place->name != NULL && rf_field_is_string(field)) {
+        if (place->name != nullptr && rf_field_is_string(field)) {
             rf_field_set_text(place, &record, rf_to_field(rf_field_text(field, lease)));
-        } else if (place->name != NULL) {
+        } else if (place->name != nullptr) {
             rf_field_set_number(place, &record, rf_field_number(field, lease));
         }
     }
@@ -44,12 +44,12 @@ RfPeer__Record rf_lease_fields_encode(const struct rf_lease *lease)
 struct rf_lease rf_lease_fields_decode(const RfPeer__Record *record)
 {
     (void)pthread_once(&record_fields_once, find_record_fields);
-    struct rf_lease lease = {0};
+    struct rf_lease lease = {};
     RF_FIELD_EACH(field, rf_lease_fields, 0) {
         const struct rf_field *place = &record_fields[field - rf_lease_fields];
-        if (place->name != NULL && rf_field_is_string(field)) {
+        if (place->name != nullptr && rf_field_is_string(field)) {
             rf_field_set_text(field, &lease, rf_from_field(rf_field_text(place, record)));
-        } else if (place->name != NULL &&
+        } else if (place->name != nullptr &&
                    (field->type != RF_FIELD_ENUM || rf_field_number(place, record) <= field->max)) {
             rf_field_set_number(field, &lease, rf_field_number(place, record));
         }
@@ -74,9 +74,9 @@ RfPeer__Size rf_lease_size_encode(struct rf_lease_size *size)
 
 struct rf_lease_size rf_lease_size_decode(const RfPeer__Size *message)
 {
-    if (message == NULL || message->value == 0 || message->value > RF_LEASES_SIZE_MAX ||
+    if (message == nullptr || message->value == 0 || message->value > RF_LEASES_SIZE_MAX ||
         message->stamp >= RF_LEASE_NUMBER_MAX) {
-        return (struct rf_lease_size){0};
+        return (struct rf_lease_size){};
     }
     struct rf_lease_size size = {.value = message->value, .stamp = message->stamp};
     for (size_t i = 0; i < message->n_left_runs && i < RF_LEASES_LEFT_RUNS_MAX; i++) {
@@ -96,8 +96,8 @@ RfPeer__PanicThreshold rf_lease_panic_threshold_encode(struct rf_lease_panic_thr
 struct rf_lease_panic_threshold
 rf_lease_panic_threshold_decode(const RfPeer__PanicThreshold *message)
 {
-    return message == NULL || message->percent > 100 || message->stamp >= RF_LEASE_NUMBER_MAX
-               ? (struct rf_lease_panic_threshold){0}
+    return message == nullptr || message->percent > 100 || message->stamp >= RF_LEASE_NUMBER_MAX
+               ? (struct rf_lease_panic_threshold){}
                : (struct rf_lease_panic_threshold){message->percent, message->stamp};
 }
 

@@ -14,10 +14,10 @@ struct rf_delegation *rf_leases_delegate(struct rf_leases *leases, const struct 
     const struct rf_lease_member *member =
         rf_lease_member_find(leases, request->member.group, request->member.id);
     struct rf_lease_record *own = rf_lease_find_in(member, leases->own, request->member.instance);
-    if (own == NULL || own->value.is_ended) {
-        return NULL;
+    if (own == nullptr || own->value.is_ended) {
+        return nullptr;
     }
-    RF_ASSERT(own->delegation == NULL);
+    RF_ASSERT(own->delegation == nullptr);
     own->delegation = rf_delegation_new(
         rf_lease_version_of(own), (struct rf_renewal){own->received_sequence, leases->time.now_ns});
     return own->delegation;

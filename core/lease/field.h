@@ -17,8 +17,8 @@ static inline struct rf_field rf_message_field(const ProtobufCMessageDescriptor 
 {
     const ProtobufCFieldDescriptor *found =
         protobuf_c_message_descriptor_get_field_by_name(message, field->name);
-    if (found == NULL) {
-        return (struct rf_field){0};
+    if (found == nullptr) {
+        return (struct rf_field){};
     }
     const enum rf_field_type number =
         found->type == PROTOBUF_C_TYPE_UINT64 ? RF_FIELD_U64 : RF_FIELD_U32;
@@ -34,11 +34,11 @@ static inline char *rf_to_field(const char *text)
     union {
         const char *text;
         char *field;
-    } cast = {text != NULL ? text : ""};
+    } cast = {text != nullptr ? text : ""};
     return cast.field;
 }
 
 static inline const char *rf_from_field(const char *field)
 {
-    return field[0] != '\0' ? field : NULL;
+    return field[0] != '\0' ? field : nullptr;
 }

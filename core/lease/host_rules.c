@@ -30,12 +30,12 @@ static bool is_within(const struct rf_leases *leases, uint64_t then_ns, uint64_t
 /* The listed lease, unless the member is not running or has no live lease. */
 static struct rf_lease_record *live_lease(const struct rf_probed_member *probed)
 {
-    return probed->is_running && !probed->member->is_kept ? probed->member->listed : NULL;
+    return probed->is_running && !probed->member->is_kept ? probed->member->listed : nullptr;
 }
 
 static uint64_t last_renewal_ns(const struct rf_lease_record *own)
 {
-    if (own->delegation != NULL) {
+    if (own->delegation != nullptr) {
         return rf_delegation_last(own->delegation).time_ns;
     }
     return own->deadline_ns - MIN(own->deadline_ns, rf_lease_ttl_s(&own->value) * RF_S);
@@ -45,7 +45,7 @@ static uint64_t last_renewal_ns(const struct rf_lease_record *own)
 static bool is_overdue(const struct rf_leases *leases, const struct rf_probed_member *probed)
 {
     const struct rf_lease_record *lease = live_lease(probed);
-    if (lease == NULL) {
+    if (lease == nullptr) {
         return false;
     }
     if (lease->table == leases->own) {
@@ -73,7 +73,7 @@ static void inspect(struct rf_leases *leases, struct rf_probed_member *probed, b
 {
     struct rf_hosts *hosts = &leases->hosts;
     const struct rf_lease_record *lease = live_lease(probed);
-    if (lease != NULL && lease->table == leases->own) {
+    if (lease != nullptr && lease->table == leases->own) {
         rf_hosts_note_renewal(hosts, probed, lease->value.lease->member.instance,
                               last_renewal_ns(lease));
     }

@@ -21,21 +21,21 @@ void rf_leases_hosts_status(const struct rf_leases *leases, struct rf_hosts_stat
 
 void rf_lease_stop_probing(struct rf_leases *leases, struct rf_lease_member *member)
 {
-    if (member->probed != NULL) {
+    if (member->probed != nullptr) {
         rf_hosts_remove_member(&leases->hosts, &member->group->probed, member->probed);
-        member->probed = NULL;
+        member->probed = nullptr;
     }
 }
 
 static bool may_probe(const struct rf_hosts *hosts, const struct rf_lease_member *member,
                       struct rf_host_port *ret_service)
 {
-    if (hosts->port == 0 || member->listed == NULL || member->state == RF_MEMBER_LEFT) {
+    if (hosts->port == 0 || member->listed == nullptr || member->state == RF_MEMBER_LEFT) {
         return false;
     }
     const struct rf_lease *lease = member->listed->value.lease;
     if (lease->member.ttl_s == 0 ||
-        rf_host_port_parse(lease->member.addr, 0, ret_service, NULL) < 0) {
+        rf_host_port_parse(lease->member.addr, 0, ret_service, nullptr) < 0) {
         return false;
     }
     /* The service's own port is silent during a pause too, once its accept queue is full. */
@@ -63,15 +63,15 @@ void rf_lease_update_probing(struct rf_leases *leases, struct rf_lease_member *m
         rf_lease_stop_probing(leases, member);
         return;
     }
-    if (member->probed != NULL && strcmp(member->probed->host->name, service.host) != 0) {
+    if (member->probed != nullptr && strcmp(member->probed->host->name, service.host) != 0) {
         rf_lease_stop_probing(leases, member);
     }
-    if (member->probed == NULL) {
+    if (member->probed == nullptr) {
         member->probed =
             rf_hosts_add_member(hosts, &member->group->probed, member->id, service.host);
     }
     struct rf_probed_member *probed = member->probed;
-    if (probed == NULL) {
+    if (probed == nullptr) {
         return;
     }
     probed->member = member;

@@ -54,7 +54,7 @@ const struct rf_mark *rf_leases_find_mark(const struct rf_leases *leases,
                                           const struct rf_mark *named)
 {
     const struct entry *entry = find(leases, named);
-    return entry != NULL ? &entry->mark : NULL;
+    return entry != nullptr ? &entry->mark : nullptr;
 }
 
 static void count(struct rf_mark_map *map, const struct rf_mark *mark, size_t sign)
@@ -101,13 +101,13 @@ static bool put(struct rf_leases *leases, const struct rf_mark *mark, uint64_t s
     struct entry *old = find(leases, mark);
     struct entry *entry = rf_map_add(&map->by_name, sizeof(*entry) + rf_mark_texts_size(mark),
                                      rf_mark_format_name(mark, name), mark->group);
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return false;
     }
     char *at = entry->texts;
     entry->stamp = stamp;
     entry->mark = rf_mark_put(&at, mark);
-    if (old != NULL) {
+    if (old != nullptr) {
         remove_entry(map, old);
     }
     count(map, &entry->mark, 1);
@@ -145,7 +145,7 @@ int rf_leases_set_mark(struct rf_leases *leases, const struct rf_mark *mark, boo
         return rf_error_set(err, -ESHUTDOWN, "this registry is leaving; retry on another registry");
     }
     const struct rf_mark *old = rf_leases_find_mark(leases, mark);
-    if (!mark->is_lifted && (old == NULL || old->is_lifted) &&
+    if (!mark->is_lifted && (old == nullptr || old->is_lifted) &&
         check_new(&leases->marks, mark, is_listed, err) < 0) {
         return RF_ELIMIT;
     }
@@ -181,7 +181,7 @@ bool rf_leases_merge_mark(struct rf_leases *leases, const struct rf_mark_record 
     leases->stamp = record->stamp > leases->stamp ? record->stamp : leases->stamp;
     const uint64_t remaining_ns = rf_earlier(record->remaining_ms, TOMBSTONE_NS / RF_MS) * RF_MS;
     struct entry *entry = find(leases, mark);
-    const int order = entry != NULL ? compare(record, entry) : 1;
+    const int order = entry != nullptr ? compare(record, entry) : 1;
     /* If a peer sends a record that is already stored, adopt the peer's deadline only if it is more
      * than STEP_NS / 2 later. Records carry their remaining time, so each transfer adds its delay
      * to the deadline. Without the margin, peers would keep extending each other's deadlines. */
@@ -200,13 +200,13 @@ void rf_leases_visit_marks(const struct rf_leases *leases, uint64_t *version,
                            bool (*visit)(void *context, const struct rf_mark_record *record),
                            void *context)
 {
-    const struct rf_list_link *first = NULL;
+    const struct rf_list_link *first = nullptr;
     for (const struct rf_list_link *link = leases->marks.by_version.last;
-         link != NULL && RF_CONTAINER(link, struct entry, by_version)->version > *version;
+         link != nullptr && RF_CONTAINER(link, struct entry, by_version)->version > *version;
          link = link->previous) {
         first = link;
     }
-    for (const struct rf_list_link *link = first; link != NULL; link = link->next) {
+    for (const struct rf_list_link *link = first; link != nullptr; link = link->next) {
         const struct entry *entry = RF_CONTAINER(link, struct entry, by_version);
         const uint64_t now_ns = rf_earlier(leases->time.now_ns, entry->deadline_ns);
         const struct rf_mark_record record = {entry->mark, entry->stamp,
@@ -231,7 +231,7 @@ void rf_leases_age_marks(struct rf_leases *leases,
     const bool is_informed = leases->majority_ns >= RF_WAIT_S_MAX * RF_S;
     const uint64_t last = map->version;
     struct entry *next = RF_LIST_FIRST(&map->by_version, struct entry, by_version);
-    while (next != NULL && next->version <= last) {
+    while (next != nullptr && next->version <= last) {
         struct entry *entry = next;
         next = RF_LIST_NEXT(entry, struct entry, by_version);
         if (entry->mark.is_lifted) {

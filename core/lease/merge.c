@@ -51,11 +51,11 @@ static bool covers(const struct rf_lease_value *tombstone, const struct rf_lease
  * client that stops may close its connection before its DELETE arrives. */
 static const struct rf_lease_value *find_tombstone(const struct rf_lease_record *record)
 {
-    const struct rf_lease_value *first = NULL;
+    const struct rf_lease_value *first = nullptr;
     RF_LEASE_RECORD_EACH(at, record->member) {
         const struct rf_lease_value *value = &at->value;
         if (rf_lease_is_tombstone(value) && covers(value, &record->value) &&
-            (first == NULL || value->kind < first->kind ||
+            (first == nullptr || value->kind < first->kind ||
              (value->kind == first->kind && value->stamp < first->stamp))) {
             first = value;
         }
@@ -67,9 +67,9 @@ static const struct rf_lease_value *find_tombstone(const struct rf_lease_record 
  * Otherwise these records would apply again when the covering tombstone is purged. */
 static void apply_tombstones(struct rf_leases *leases, struct rf_lease_member *member)
 {
-    for (struct rf_lease_record *at = member->records, *next; at != NULL; at = next) {
+    for (struct rf_lease_record *at = member->records, *next; at != nullptr; at = next) {
         next = at->next;
-        if (rf_lease_is_tombstone(&at->value) && find_tombstone(at) != NULL) {
+        if (rf_lease_is_tombstone(&at->value) && find_tombstone(at) != nullptr) {
             rf_lease_record_remove(leases, at);
         }
     }
@@ -81,7 +81,7 @@ static void apply_tombstones(struct rf_leases *leases, struct rf_lease_member *m
         }
         if (at->table == leases->own && at->value.kind == RF_RECORD_LEASE && !at->value.is_ended) {
             const struct rf_lease_value *tombstone = find_tombstone(at);
-            if (tombstone != NULL) {
+            if (tombstone != nullptr) {
                 at->is_refused = false;
                 rf_lease_record_end(leases, at, tombstone->reason, tombstone->departed_ms);
             }
@@ -95,15 +95,15 @@ static bool is_live(const struct rf_lease_record *record)
 {
     return record->value.kind == RF_RECORD_LEASE && !record->value.is_ended &&
            record->value.lease->member.ttl_s > record->table->lapsed_s &&
-           find_tombstone(record) == NULL;
+           find_tombstone(record) == nullptr;
 }
 
 /* Orders two leases that are in tables. The client's sequence counts before any registry's clock.
  * `b` may be NULL. */
 static bool is_newer(const struct rf_lease_record *a, const struct rf_lease_record *b)
 {
-    if (b == NULL || instance_of(a) != instance_of(b)) {
-        return b == NULL || instance_of(a) > instance_of(b);
+    if (b == nullptr || instance_of(a) != instance_of(b)) {
+        return b == nullptr || instance_of(a) > instance_of(b);
     }
     if (a->value.sequence != b->value.sequence) {
         return a->value.sequence > b->value.sequence;
@@ -128,7 +128,8 @@ static void mark_newest(const struct rf_lease_member *member)
 
 static uint64_t rank_of(const struct rf_lease_record *lease)
 {
-    return lease != NULL ? rf_lease_rank(&lease->value.lease->member, lease->awaits_first_pass) : 0;
+    return lease != nullptr ? rf_lease_rank(&lease->value.lease->member, lease->awaits_first_pass)
+                            : 0;
 }
 
 uint64_t rf_lease_latest_instance(const struct rf_lease_member *member,
@@ -160,26 +161,26 @@ static bool is_displaced(const struct rf_lease_record *lease)
 static struct verdict departure(const struct rf_leases *leases,
                                 const struct rf_lease_member *member)
 {
-    struct rf_lease_record *greatest = NULL;
-    struct rf_lease_record *last = NULL;
+    struct rf_lease_record *greatest = nullptr;
+    struct rf_lease_record *last = nullptr;
     RF_LEASE_RECORD_EACH(at, member) {
         if (at->value.kind == RF_RECORD_LEASE &&
             at->table->lapsed_s < at->value.lease->member.ttl_s + RF_LEASES_DEPARTED_S) {
             greatest = is_newer(at, greatest) ? at : greatest;
-            if (member->listed != NULL && instance_of(at) == instance_of(member->listed)) {
+            if (member->listed != nullptr && instance_of(at) == instance_of(member->listed)) {
                 last = is_newer(at, last) ? at : last;
             }
         }
     }
-    struct verdict verdict = {.record = last != NULL ? last : greatest};
-    if (verdict.record == NULL) {
+    struct verdict verdict = {.record = last != nullptr ? last : greatest};
+    if (verdict.record == nullptr) {
         return verdict;
     }
     const struct rf_lease_value *end = find_tombstone(verdict.record);
-    if (verdict.record->value.is_ended && (end == NULL || end->kind == RF_RECORD_REVOCATION)) {
+    if (verdict.record->value.is_ended && (end == nullptr || end->kind == RF_RECORD_REVOCATION)) {
         end = &verdict.record->value;
     }
-    if (end != NULL) {
+    if (end != nullptr) {
         verdict.reason = end->reason;
         verdict.since_ms = end->departed_ms;
     } else { /* the registry that wrote the lease is silent */
@@ -207,11 +208,11 @@ static bool has_only_expired(const struct rf_lease_member *member,
             rf_text_is_equal(at->value.lease->member.addr, listed->value.lease->member.addr);
         const bool is_successor =
             rank_of(at) >= rank_of(listed) && at->value.stamp >= listed->value.stamp;
-        if ((is_same && at->is_newest) || (is_successor && find_tombstone(at) != NULL)) {
+        if ((is_same && at->is_newest) || (is_successor && find_tombstone(at) != nullptr)) {
             return false;
         }
     }
-    return rank_of(listed) > rank_of(live) && find_tombstone(listed) == NULL;
+    return rank_of(listed) > rank_of(live) && find_tombstone(listed) == nullptr;
 }
 
 /* Whether the listed instance stays listed although it has no live lease. It may be renewing its
@@ -226,7 +227,7 @@ static bool must_keep(struct rf_leases *leases, const struct rf_lease_member *me
     }
     const uint32_t ttl_s = member->listed->value.lease->member.ttl_s;
     if (ttl_s == 0) { /* a gossip member that was restored from disk; tombstones do not apply */
-        return live == NULL && leases->is_cut_off;
+        return live == nullptr && leases->is_cut_off;
     }
     return has_only_expired(member, live) &&
            (rf_freshness_wait_s(ttl_s) > leases->trusted_s || rf_lease_hold(leases, member));
@@ -234,7 +235,7 @@ static bool must_keep(struct rf_leases *leases, const struct rf_lease_member *me
 
 static struct verdict decide(struct rf_leases *leases, const struct rf_lease_member *member)
 {
-    struct rf_lease_record *live = NULL;
+    struct rf_lease_record *live = nullptr;
     RF_LEASE_RECORD_EACH(at, member) {
         if (at->is_newest && rank_of(at) > rank_of(live) && !is_displaced(at)) {
             live = at;
@@ -244,9 +245,10 @@ static struct verdict decide(struct rf_leases *leases, const struct rf_lease_mem
         return (struct verdict){member->listed, RF_MEMBER_ALIVE, member->reason, member->since_ms,
                                 true};
     }
-    return live == NULL ? departure(leases, member)
-                        : (struct verdict){live, RF_MEMBER_ALIVE, live->value.lease->member.reason,
-                                           live->value.lease->member.since_ms, false};
+    return live == nullptr
+               ? departure(leases, member)
+               : (struct verdict){live, RF_MEMBER_ALIVE, live->value.lease->member.reason,
+                                  live->value.lease->member.since_ms, false};
 }
 
 /* ---- health ---- */
@@ -258,7 +260,7 @@ const struct rf_lease_check_result *rf_lease_check_of(const struct rf_lease_reco
     if (value->kind != RF_RECORD_CHECK || value->is_ended ||
         value->check->instance != lease->member.instance ||
         !rf_text_is_equal(value->check->addr, lease->member.addr)) {
-        return NULL;
+        return nullptr;
     }
     return &value->check->result;
 }
@@ -267,10 +269,10 @@ static bool shows_pass(const struct rf_lease_record *record, const struct rf_lea
 {
     if (!is_live(record)) {
         const struct rf_lease_check_result *result = rf_lease_check_of(record, lease);
-        return result != NULL && result->has_passed;
+        return result != nullptr && result->has_passed;
     }
     const struct rf_lease *other = record->value.lease;
-    return other->check != NULL && !record->awaits_first_pass &&
+    return other->check != nullptr && !record->awaits_first_pass &&
            (other->member.instance == lease->member.instance || !lease->is_numbered) &&
            rf_text_is_equal(other->member.addr, lease->member.addr);
 }
@@ -288,7 +290,7 @@ static bool has_passed(const struct rf_lease_member *member, const struct rf_lea
     }
     /* The records that showed the pass to the previous merge may have been replaced since. */
     return rf_lease_member_is_running(member) && !member->awaits_first_pass &&
-           member->listed->value.lease->check != NULL &&
+           member->listed->value.lease->check != nullptr &&
            rf_lease_is_same_target(member->listed->value.lease, lease);
 }
 
@@ -311,12 +313,12 @@ const struct rf_lease_record *rf_lease_find_checked(const struct rf_lease_member
                                                     uint64_t instance, const char *addr)
 {
     RF_LEASE_RECORD_EACH(at, member) {
-        if (at->is_newest && at->value.lease->check != NULL && instance_of(at) == instance &&
+        if (at->is_newest && at->value.lease->check != nullptr && instance_of(at) == instance &&
             rf_text_is_equal(at->value.lease->member.addr, addr)) {
             return at;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct rf_lease_record *rf_lease_put_check(struct rf_leases *leases,
@@ -337,13 +339,13 @@ static void update_checks(struct rf_leases *leases, struct rf_lease_member *memb
 {
     bool is_checked = false;
     RF_LEASE_RECORD_EACH(at, member) {
-        is_checked |= at->is_newest && at->value.lease->check != NULL;
+        is_checked |= at->is_newest && at->value.lease->check != nullptr;
         if (at->table == leases->own && at->value.kind == RF_RECORD_CHECK && !at->value.is_ended) {
             const struct rf_lease_check *check = at->value.check;
             const struct rf_lease_record *lease =
                 rf_lease_find_checked(member, check->instance, check->addr);
-            if (lease == NULL || (check->result.state == RF_LEASE_CHECK_PASSES &&
-                                  !lease->value.lease->awaits_check)) {
+            if (lease == nullptr || (check->result.state == RF_LEASE_CHECK_PASSES &&
+                                     !lease->value.lease->awaits_check)) {
                 rf_lease_record_end(leases, at, RF_REASON_RECOVERED, 0);
             }
         }
@@ -361,18 +363,18 @@ static struct rf_lease_record *resume_own_check(struct rf_leases *leases,
                                                 const struct rf_lease_record *record)
 {
     const struct rf_lease *lease = record->value.lease;
-    if (!member->is_kept || lease->check == NULL || lease->awaits_check) {
-        return NULL;
+    if (!member->is_kept || lease->check == nullptr || lease->awaits_check) {
+        return nullptr;
     }
     const struct rf_member *kept = &member->listed->value.lease->member;
-    if ((member->failed_check == NULL && (!kept->is_unhealthy || lease->member.is_unhealthy)) ||
+    if ((member->failed_check == nullptr && (!kept->is_unhealthy || lease->member.is_unhealthy)) ||
         strcmp(kept->addr, lease->member.addr) != 0) {
-        return NULL;
+        return nullptr;
     }
     struct rf_lease_check_result result = {.state = RF_LEASE_CHECK_FAILS,
                                            .is_timeout = kept->failure == RF_FAILURE_TIMEOUT,
                                            .output = kept->output};
-    if (member->failed_check != NULL) {
+    if (member->failed_check != nullptr) {
         result.is_timeout = member->failed_check->value.check->result.is_timeout;
         result.output = member->failed_check->value.check->result.output;
     }
@@ -392,23 +394,24 @@ static struct rf_lease_record *vote(const struct rf_leases *leases,
                                     const struct rf_lease_record *lease,
                                     struct rf_lease_record *before)
 {
-    struct rf_lease_record *first = NULL;
+    struct rf_lease_record *first = nullptr;
     size_t failures = 0;
     size_t passes = leases->heard_count;
     RF_LEASE_RECORD_EACH(at, lease->member) {
         const struct rf_lease_check_result *result = rf_lease_check_of(at, lease->value.lease);
-        if (result != NULL && at->table->is_heard) {
+        if (result != nullptr && at->table->is_heard) {
             passes -= result->state != RF_LEASE_CHECK_PASSES;
             if (result->state == RF_LEASE_CHECK_FAILS) {
-                first = first == NULL || is_better_witness(&at->value, &first->value) ? at : first;
+                first =
+                    first == nullptr || is_better_witness(&at->value, &first->value) ? at : first;
                 failures++;
             }
         }
     }
-    if (!rf_lease_is_failing(before != NULL, failures, passes, leases->heard_count)) {
-        return NULL;
+    if (!rf_lease_is_failing(before != nullptr, failures, passes, leases->heard_count)) {
+        return nullptr;
     }
-    return first != NULL ? first : before;
+    return first != nullptr ? first : before;
 }
 
 /* Returns the check result that makes the member unhealthy, or NULL. Updates `reason` and
@@ -420,26 +423,26 @@ static struct rf_lease_record *judge_health(struct rf_leases *leases,
     if (verdict->is_kept) {
         return member->failed_check;
     }
-    if (verdict->record == NULL || verdict->state != RF_MEMBER_ALIVE) {
-        return NULL;
+    if (verdict->record == nullptr || verdict->state != RF_MEMBER_ALIVE) {
+        return nullptr;
     }
     const struct rf_lease *lease = verdict->record->value.lease;
     const bool is_same = rf_lease_member_is_running(member) &&
                          rf_lease_is_same_target(member->listed->value.lease, lease);
     struct rf_lease_record *resumed = resume_own_check(leases, member, verdict->record);
-    struct rf_lease_record *before = resumed == NULL && is_same ? member->failed_check : resumed;
-    struct rf_lease_record *failed = NULL;
-    if (lease->check != NULL) {
+    struct rf_lease_record *before = resumed == nullptr && is_same ? member->failed_check : resumed;
+    struct rf_lease_record *failed = nullptr;
+    if (lease->check != nullptr) {
         failed = leases->is_cut_off ? before : vote(leases, verdict->record, before);
     }
-    if ((failed != NULL) != (before != NULL)) {
-        verdict->reason = failed != NULL ? RF_REASON_CHECK_FAILED : RF_REASON_RECOVERED;
+    if ((failed != nullptr) != (before != nullptr)) {
+        verdict->reason = failed != nullptr ? RF_REASON_CHECK_FAILED : RF_REASON_RECOVERED;
         verdict->since_ms = leases->time.wall_us / 1000;
         return failed;
     }
     const bool has_recovered =
         is_same && member->reason == RF_REASON_RECOVERED && member->since_ms > verdict->since_ms;
-    if (before != NULL || has_recovered) {
+    if (before != nullptr || has_recovered) {
         verdict->reason = member->reason;
         verdict->since_ms = member->since_ms;
     }
@@ -456,7 +459,7 @@ static void charge(struct rf_leases *leases, struct rf_lease_member *member)
             rf_lease_charge_add(&leases->accounts, &member->charges, at->value.lease, false);
         }
     }
-    if (member->charges == NULL && member->listed != NULL) {
+    if (member->charges == nullptr && member->listed != nullptr) {
         rf_lease_charge_add(&leases->accounts, &member->charges, member->listed->value.lease, true);
     }
 }
@@ -465,7 +468,7 @@ static void charge(struct rf_leases *leases, struct rf_lease_member *member)
 
 static void replace(struct rf_lease_record **slot, struct rf_lease_record *record)
 {
-    if (record != NULL) {
+    if (record != nullptr) {
         record->refs++;
     }
     rf_lease_record_unref(*slot);
@@ -489,10 +492,10 @@ static void update_lateness(struct rf_leases *leases, struct rf_lease_member *me
 static void list(struct rf_leases *leases, struct rf_lease_member *member,
                  const struct verdict *verdict, struct rf_lease_record *failed)
 {
-    const bool awaits_first_pass = verdict->record != NULL && verdict->record->awaits_first_pass;
+    const bool awaits_first_pass = verdict->record != nullptr && verdict->record->awaits_first_pass;
     if (verdict->record != member->listed || failed != member->failed_check ||
         awaits_first_pass != member->awaits_first_pass || verdict->is_kept != member->is_kept ||
-        (verdict->record != NULL &&
+        (verdict->record != nullptr &&
          (verdict->state != member->state || verdict->reason != member->reason ||
           verdict->since_ms != member->since_ms))) {
         rf_list_set(&leases->changed, &member->changed, true);
@@ -512,7 +515,7 @@ static void list(struct rf_leases *leases, struct rf_lease_member *member,
 void rf_lease_merge(struct rf_leases *leases)
 {
     struct rf_lease_member *member;
-    while ((member = RF_LIST_FIRST(&leases->dirty, struct rf_lease_member, dirty)) != NULL) {
+    while ((member = RF_LIST_FIRST(&leases->dirty, struct rf_lease_member, dirty)) != nullptr) {
         rf_lease_member_recall(leases, member);
         apply_tombstones(leases, member);
         mark_newest(member);
@@ -533,25 +536,25 @@ void rf_lease_keep(struct rf_leases *leases, struct rf_lease_record *record)
 {
     const struct verdict verdict = {record, RF_MEMBER_ALIVE, record->value.lease->member.reason,
                                     record->value.lease->member.since_ms, true};
-    list(leases, record->member, &verdict, NULL);
+    list(leases, record->member, &verdict, nullptr);
     rf_lease_record_unref(record);
 }
 
 static const char *departure_text(const struct rf_lease_member *member)
 {
     const struct rf_lease_value *end = find_tombstone(member->listed);
-    if (end == NULL) {
-        return NULL;
+    if (end == nullptr) {
+        return nullptr;
     }
     if (member->reason == RF_REASON_EXPIRED) {
         return RF_LEASE_REVOKED_TEXT;
     }
-    return end->tombstone->is_host_silent ? RF_HOST_SILENT_TEXT : NULL;
+    return end->tombstone->is_host_silent ? RF_HOST_SILENT_TEXT : nullptr;
 }
 
 static struct rf_lease_view view_of(const struct rf_lease_member *member)
 {
-    if (member->listed == NULL) {
+    if (member->listed == nullptr) {
         return (struct rf_lease_view){.member = {.group = member->group->name, .id = member->id}};
     }
     struct rf_member shown = member->listed->value.lease->member;
@@ -561,7 +564,7 @@ static struct rf_lease_view view_of(const struct rf_lease_member *member)
     shown.is_kept = member->is_kept;
     if (rf_lease_member_is_running(member)) {
         const struct rf_lease_record *failed = member->failed_check;
-        rf_lease_add_check(&shown, failed != NULL ? &failed->value.check->result : NULL,
+        rf_lease_add_check(&shown, failed != nullptr ? &failed->value.check->result : nullptr,
                            member->awaits_first_pass);
     } else {
         shown.output = departure_text(member);
@@ -575,17 +578,17 @@ bool rf_leases_peek_change(const struct rf_leases *leases, struct rf_lease_view 
 {
     const struct rf_lease_member *member =
         RF_LIST_FIRST(&leases->changed, struct rf_lease_member, changed);
-    if (member != NULL) {
+    if (member != nullptr) {
         *ret_view = view_of(member);
     }
-    return member != NULL;
+    return member != nullptr;
 }
 
 void rf_leases_consume_change(struct rf_leases *leases)
 {
     struct rf_lease_member *member =
         RF_LIST_FIRST(&leases->changed, struct rf_lease_member, changed);
-    RF_ASSERT(member != NULL);
+    RF_ASSERT(member != nullptr);
     rf_list_set(&leases->changed, &member->changed, false);
     rf_lease_member_free_if_unused(leases, member);
 }
@@ -594,7 +597,7 @@ bool rf_leases_find(const struct rf_leases *leases, const char *group, const cha
                     struct rf_lease_view *ret_view)
 {
     const struct rf_lease_member *member = rf_lease_member_find(leases, group, id);
-    if (member == NULL || member->listed == NULL) {
+    if (member == nullptr || member->listed == nullptr) {
         return false;
     }
     *ret_view = view_of(member);
@@ -607,7 +610,7 @@ void rf_leases_visit(struct rf_leases *leases,
     RF_LEASE_MEMBER_EACH(member, leases)
     {
         const struct rf_lease_view view = view_of(member);
-        if (view.lease != NULL) {
+        if (view.lease != nullptr) {
             visit(context, &view);
         }
     }

@@ -202,7 +202,7 @@ static bool count_down(struct rf_leases *leases, uint64_t elapsed_ns)
     const size_t count = holds->count;
     holds->left_ns = 0;
     struct rf_lease_group *next = RF_LIST_FIRST(&holds->groups, struct rf_lease_group, held);
-    while (next != NULL) {
+    while (next != nullptr) {
         struct rf_lease_group *group = next;
         next = RF_LIST_NEXT(group, struct rf_lease_group, held);
         if (can_judge_silence(leases) && !is_silent(leases, group)) {
@@ -259,7 +259,7 @@ void rf_lease_update_holds(struct rf_leases *leases)
     /* The holds of this registry end with those of its peers, which began earlier. */
     struct rf_lease_group *group;
     while (holds->is_ending &&
-           (group = RF_LIST_FIRST(&holds->groups, struct rf_lease_group, held)) != NULL) {
+           (group = RF_LIST_FIRST(&holds->groups, struct rf_lease_group, held)) != nullptr) {
         rf_lease_end_hold(leases, group);
     }
     /* The rest can visit every member, which is too slow to do for each write. */

@@ -117,7 +117,7 @@ static inline const char *rf_lease_token(const struct rf_lease_value *value)
     if (rf_lease_is_tombstone(value)) {
         return value->tombstone->token;
     }
-    return value->kind == RF_RECORD_LEASE ? value->lease->token : NULL;
+    return value->kind == RF_RECORD_LEASE ? value->lease->token : nullptr;
 }
 
 /* Every registry has one of these for each lease in the cluster, so its size is limited below. */
@@ -327,7 +327,7 @@ struct rf_lease_member {
 
 static inline bool rf_lease_member_is_running(const struct rf_lease_member *member)
 {
-    return member->listed != NULL && member->state == RF_MEMBER_ALIVE;
+    return member->listed != nullptr && member->state == RF_MEMBER_ALIVE;
 }
 
 /* Loops over all members in unspecified order. The body may free the current one. */
@@ -335,7 +335,7 @@ static inline bool rf_lease_member_is_running(const struct rf_lease_member *memb
     RF_HASH_TABLE_EACH(member, &(leases)->members, struct rf_lease_member, link)
 
 #define RF_LEASE_RECORD_EACH(at, member) \
-    for (struct rf_lease_record *at = (member)->records; (at) != NULL; (at) = (at)->next)
+    for (struct rf_lease_record *at = (member)->records; (at) != nullptr; (at) = (at)->next)
 
 struct rf_lease_stream {
     struct rf_lease_table *table; /* the peer's table; NULL: the stream is closed */

@@ -27,7 +27,7 @@ struct rf_lease_charge {
 
 void rf_lease_charge_clear(struct rf_lease_accounts *accounts, struct rf_lease_charge **charges)
 {
-    for (struct rf_lease_charge *charge; (charge = *charges) != NULL; free(charge)) {
+    for (struct rf_lease_charge *charge; (charge = *charges) != nullptr; free(charge)) {
         struct rf_lease_account *account = charge->account;
         account->points -= charge->points;
         account->members_count -= !charge->is_departed;
@@ -41,7 +41,7 @@ void rf_lease_charge_clear(struct rf_lease_accounts *accounts, struct rf_lease_c
 
 static struct rf_lease_charge *find_charge(struct rf_lease_charge *charge, const char *token)
 {
-    while (charge != NULL && !rf_text_is_equal(charge->account->key.name, token)) {
+    while (charge != nullptr && !rf_text_is_equal(charge->account->key.name, token)) {
         charge = charge->next;
     }
     return charge;
@@ -51,12 +51,13 @@ void rf_lease_charge_add(struct rf_lease_accounts *accounts, struct rf_lease_cha
                          const struct rf_lease *lease, bool is_departed)
 {
     struct rf_lease_charge *charge = find_charge(*charges, lease->token);
-    if (charge == NULL) {
-        charge = lease->token != NULL ? malloc(sizeof(*charge)) : NULL;
+    if (charge == nullptr) {
+        charge = lease->token != nullptr ? malloc(sizeof(*charge)) : nullptr;
         struct rf_lease_account *account =
-            charge != NULL ? rf_map_get(&accounts->by_token, sizeof(*account), lease->token, NULL)
-                           : NULL;
-        if (account == NULL) {
+            charge != nullptr
+                ? rf_map_get(&accounts->by_token, sizeof(*account), lease->token, nullptr)
+                : nullptr;
+        if (account == nullptr) {
             free(charge);
             return;
         }
@@ -84,19 +85,20 @@ struct rf_lease_usage rf_lease_usage_of(const struct rf_lease_accounts *accounts
                                         const struct rf_lease *known,
                                         const struct rf_lease *request)
 {
-    const struct rf_lease_account *account = rf_map_find(&accounts->by_token, request->token, NULL);
+    const struct rf_lease_account *account =
+        rf_map_find(&accounts->by_token, request->token, nullptr);
     const struct rf_lease_charge *charge = find_charge(charges, request->token);
-    const uint32_t paid = charge != NULL ? charge->points : 0;
+    const uint32_t paid = charge != nullptr ? charge->points : 0;
     /* A renewal does not count as growth, even if it has more ring points than before. The points
      * can rise without any change by the client, when the group's placement changes. */
-    const bool is_renewal = known != NULL && rf_text_is_equal(known->token, request->token) &&
+    const bool is_renewal = known != nullptr && rf_text_is_equal(known->token, request->token) &&
                             asks_for_same_points(known, request);
     return (struct rf_lease_usage){
-        .members_count = account != NULL ? account->members_count : 0,
-        .points = account != NULL ? account->points : 0,
-        .departed_count = account != NULL && charge == NULL ? account->departed_count : 0,
+        .members_count = account != nullptr ? account->members_count : 0,
+        .points = account != nullptr ? account->points : 0,
+        .departed_count = account != nullptr && charge == nullptr ? account->departed_count : 0,
         .added_points = !is_renewal && request->points > paid ? request->points - paid : 0,
-        .adds_member = charge == NULL || charge->is_departed,
+        .adds_member = charge == nullptr || charge->is_departed,
     };
 }
 

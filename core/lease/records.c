@@ -34,30 +34,31 @@ struct rf_lease_member *rf_lease_member_find(const struct rf_leases *leases, con
                                              const char *id)
 {
     const uint64_t hash = rf_map_hash(leases->members_seed, id, group);
-    for (struct rf_hash_table_link *link = rf_hash_table_find(&leases->members, hash); link != NULL;
-         link = rf_hash_table_next(link)) {
+    for (struct rf_hash_table_link *link = rf_hash_table_find(&leases->members, hash);
+         link != nullptr; link = rf_hash_table_next(link)) {
         struct rf_lease_member *member = RF_CONTAINER(link, struct rf_lease_member, link);
         if (strcmp(member->id, id) == 0 && strcmp(member->group->name, group) == 0) {
             return member;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct rf_lease_member *add_member(struct rf_leases *leases, const char *group,
                                           const char *id)
 {
     if (!rf_hash_table_reserve(&leases->members)) {
-        return NULL;
+        return nullptr;
     }
     struct rf_lease_member *member = calloc(1, sizeof(*member) + rf_text_size(id));
-    if (member == NULL) {
-        return NULL;
+    if (member == nullptr) {
+        return nullptr;
     }
-    member->group = rf_map_get(&leases->groups, offsetof(struct rf_lease_group, name), group, NULL);
-    if (member->group == NULL) {
+    member->group =
+        rf_map_get(&leases->groups, offsetof(struct rf_lease_group, name), group, nullptr);
+    if (member->group == nullptr) {
         free(member);
-        return NULL;
+        return nullptr;
     }
     memcpy(member->id, id, rf_text_size(id));
     rf_hash_table_insert(&leases->members, &member->link,
@@ -70,8 +71,8 @@ struct rf_lease_member *rf_lease_member_get(struct rf_leases *leases, const char
                                             const char *id)
 {
     struct rf_lease_member *member = rf_lease_member_find(leases, group, id);
-    member = member != NULL ? member : add_member(leases, group, id);
-    if (member != NULL) {
+    member = member != nullptr ? member : add_member(leases, group, id);
+    if (member != nullptr) {
         rf_list_set(&leases->dirty, &member->dirty, true);
     }
     return member;
@@ -79,7 +80,7 @@ struct rf_lease_member *rf_lease_member_get(struct rf_leases *leases, const char
 
 void rf_lease_member_free_if_unused(struct rf_leases *leases, struct rf_lease_member *member)
 {
-    if (member->records != NULL || member->listed != NULL ||
+    if (member->records != nullptr || member->listed != nullptr ||
         rf_list_has(&leases->dirty, &member->dirty) ||
         rf_list_has(&leases->changed, &member->changed)) {
         return;
@@ -99,7 +100,7 @@ static void compact_log(struct rf_lease_table *table)
 {
     size_t count = 0;
     for (size_t i = 0; i < table->log_count; i++) {
-        if (table->log[i].record != NULL) {
+        if (table->log[i].record != nullptr) {
             table->log[i].record->log_index = (uint32_t)count;
             table->log[count++] = table->log[i];
         }
@@ -115,7 +116,7 @@ static bool reserve_log(struct rf_lease_table *table)
     }
     const size_t capacity = needed + needed / 2;
     struct rf_lease_log_entry *log = realloc(table->log, capacity * sizeof(*log));
-    if (log == NULL) {
+    if (log == nullptr) {
         return false;
     }
     table->log = log;
@@ -145,8 +146,9 @@ static const struct rf_lease *share_lease(const struct rf_lease_member *member,
 {
     /* Only rf_leases_restore adds members without a TTL. */
     lease.member.source = lease.member.ttl_s != 0 ? RF_MEMBER_LEASE : RF_MEMBER_GOSSIP;
-    const struct rf_lease *listed = member->listed != NULL ? member->listed->value.lease : NULL;
-    if (listed != NULL && rf_fields_are_equal(rf_lease_fields, 0, listed, &lease)) {
+    const struct rf_lease *listed =
+        member->listed != nullptr ? member->listed->value.lease : nullptr;
+    if (listed != nullptr && rf_fields_are_equal(rf_lease_fields, 0, listed, &lease)) {
         return (const struct rf_lease *)rf_record_retain(&listed->member);
     }
     return (const struct rf_lease *)rf_record_new_of(rf_lease_fields, &lease, sizeof(lease));
@@ -156,14 +158,14 @@ static struct rf_lease_record *allocate_lease(const struct rf_lease_member *memb
                                               const struct rf_lease_value *value)
 {
     struct rf_lease_record *record = calloc(1, sizeof(*record));
-    if (record == NULL) {
-        return NULL;
+    if (record == nullptr) {
+        return nullptr;
     }
     record->value = *value;
     record->value.lease = share_lease(member, *value->lease);
-    if (record->value.lease == NULL) {
+    if (record->value.lease == nullptr) {
         free(record);
-        return NULL;
+        return nullptr;
     }
     record->awaits_first_pass = value->lease->awaits_check;
     return record;
@@ -175,8 +177,8 @@ static struct rf_lease_record *allocate_check(const struct rf_lease_value *value
     struct rf_lease_record *record =
         calloc(1, sizeof(*record) + sizeof(*from) + rf_text_size(from->addr) +
                       rf_text_size(from->result.output));
-    if (record == NULL) {
-        return NULL;
+    if (record == nullptr) {
+        return nullptr;
     }
     struct rf_lease_check *check = (struct rf_lease_check *)(record + 1);
     char *at = (char *)(check + 1);
@@ -193,8 +195,8 @@ static struct rf_lease_record *allocate_tombstone(const struct rf_lease_value *v
     const struct rf_lease_tombstone *from = value->tombstone;
     struct rf_lease_record *record = calloc(
         1, sizeof(*record) + sizeof(*from) + rf_text_size(from->addr) + rf_text_size(from->token));
-    if (record == NULL) {
-        return NULL;
+    if (record == nullptr) {
+        return nullptr;
     }
     struct rf_lease_tombstone *tombstone = (struct rf_lease_tombstone *)(record + 1);
     char *at = (char *)(tombstone + 1);
@@ -223,8 +225,8 @@ struct rf_lease_record *rf_lease_record_new(struct rf_lease_member *member,
                                             const struct rf_lease_value *value)
 {
     struct rf_lease_record *record = allocate(member, value);
-    if (record == NULL) {
-        return NULL;
+    if (record == nullptr) {
+        return nullptr;
     }
     record->member = member;
     record->refs = 1;
@@ -234,7 +236,7 @@ struct rf_lease_record *rf_lease_record_new(struct rf_lease_member *member,
 
 void rf_lease_record_unref(struct rf_lease_record *record)
 {
-    if (record == NULL || --record->refs > 0) {
+    if (record == nullptr || --record->refs > 0) {
         return;
     }
     if (record->value.kind == RF_RECORD_LEASE) {
@@ -264,8 +266,8 @@ struct rf_lease_record *rf_lease_record_find(const struct rf_lease_member *membe
                                              const struct rf_lease_table *table,
                                              const struct rf_lease_value *value)
 {
-    struct rf_lease_record *record = member != NULL ? member->records : NULL;
-    while (record != NULL && !(record->table == table && has_same_key(&record->value, value))) {
+    struct rf_lease_record *record = member != nullptr ? member->records : nullptr;
+    while (record != nullptr && !(record->table == table && has_same_key(&record->value, value))) {
         record = record->next;
     }
     return record;
@@ -329,17 +331,17 @@ static void apply_renewal(struct rf_leases *leases, struct rf_lease_record *reco
 /* Applies the renewals that a worker has answered. */
 static void collect(struct rf_leases *leases, struct rf_lease_record *record)
 {
-    if (record->delegation != NULL) {
+    if (record->delegation != nullptr) {
         apply_renewal(leases, record, rf_delegation_last(record->delegation));
     }
 }
 
 void rf_lease_record_recall(struct rf_leases *leases, struct rf_lease_record *record)
 {
-    if (record->delegation != NULL) {
+    if (record->delegation != nullptr) {
         apply_renewal(leases, record, rf_delegation_recall(record->delegation));
         rf_delegation_release(record->delegation);
-        record->delegation = NULL;
+        record->delegation = nullptr;
     }
 }
 
@@ -353,9 +355,9 @@ void rf_lease_record_remove(struct rf_leases *leases, struct rf_lease_record *re
     *link = record->next;
     leases->own_leases_count -= is_own_lease(leases, record);
     leases->own_tombstones_count -= is_own_tombstone(leases, record);
-    record->table->log[record->log_index].record = NULL;
+    record->table->log[record->log_index].record = nullptr;
     record->table->records_count--;
-    record->table = NULL;
+    record->table = nullptr;
     rf_lease_record_set_deadline(leases, record, 0);
     rf_list_set(&leases->dirty, &record->member->dirty, true);
     rf_lease_record_unref(record);
@@ -366,13 +368,14 @@ struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_
                                             const struct rf_lease_value *value, uint64_t version,
                                             uint64_t deadline_ns)
 {
-    struct rf_lease_record *record = reserve_log(table) ? rf_lease_record_new(member, value) : NULL;
-    if (record == NULL) {
-        return NULL;
+    struct rf_lease_record *record =
+        reserve_log(table) ? rf_lease_record_new(member, value) : nullptr;
+    if (record == nullptr) {
+        return nullptr;
     }
     /* The old record is removed only now, because `value` may borrow from it. */
     struct rf_lease_record *old = rf_lease_record_find(member, table, &record->value);
-    if (old != NULL) {
+    if (old != nullptr) {
         record->revocation_number =
             old->value.stamp == record->value.stamp ? old->revocation_number : 0;
         rf_lease_record_remove(leases, old);
@@ -396,7 +399,7 @@ struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_
 /* Gives a new version to a local record that was changed in place, so that peers copy it again. */
 static void republish(struct rf_leases *leases, struct rf_lease_record *record)
 {
-    leases->own->log[record->log_index].record = NULL;
+    leases->own->log[record->log_index].record = nullptr;
     append_to_log(record, leases->own->version + 1);
 }
 
@@ -405,7 +408,7 @@ void rf_lease_record_set_passed(struct rf_leases *leases, struct rf_lease_record
     struct rf_lease passed = *record->value.lease;
     passed.awaits_check = false;
     const struct rf_lease *lease = share_lease(record->member, passed);
-    if (lease != NULL) {
+    if (lease != nullptr) {
         rf_record_release(&record->value.lease->member);
         record->value.lease = lease;
         republish(leases, record);
@@ -460,7 +463,7 @@ bool rf_lease_put_tombstone(struct rf_leases *leases, struct rf_lease_member *me
     const uint64_t deadline_ns =
         leases->time.now_ns + rf_lease_tombstone_s(member->group->ttl_s) * RF_S;
     return rf_lease_record_put(leases, leases->own, member, &tombstone, leases->own->version + 1,
-                               deadline_ns) != NULL;
+                               deadline_ns) != nullptr;
 }
 
 void rf_lease_put_crash(struct rf_leases *leases, const struct rf_lease_record *lease,
@@ -496,7 +499,7 @@ void rf_lease_record_revoke(struct rf_leases *leases, struct rf_lease_record *re
     };
     const struct rf_lease_record *old =
         rf_lease_record_find(record->member, leases->own, &tombstone);
-    if ((old == NULL || old->value.stamp < tombstone.stamp) &&
+    if ((old == nullptr || old->value.stamp < tombstone.stamp) &&
         !rf_lease_put_tombstone(leases, record->member, tombstone) &&
         record->table == leases->own && record->value.kind == RF_RECORD_LEASE &&
         !record->value.is_ended) {
@@ -514,7 +517,7 @@ void rf_lease_finish_revocation(struct rf_leases *leases, const struct rf_lease_
 {
     for (size_t i = 0; rf_lease_has_recent_revocation(leases) && i < table->log_count; i++) {
         struct rf_lease_record *record = table->log[i].record;
-        if (record != NULL && record->revocation_number == leases->revocation_number) {
+        if (record != nullptr && record->revocation_number == leases->revocation_number) {
             rf_lease_record_revoke(leases, record);
         }
     }
@@ -523,7 +526,7 @@ void rf_lease_finish_revocation(struct rf_leases *leases, const struct rf_lease_
 /* For a local lease whose deadline has passed. Returns true if a refused renewal has moved it. */
 static bool defer_expiry(struct rf_leases *leases, struct rf_lease_record *record)
 {
-    if (leases->renewals == NULL || record->is_refused || record->deferred_s >= DEFERRED_S_MAX) {
+    if (leases->renewals == nullptr || record->is_refused || record->deferred_s >= DEFERRED_S_MAX) {
         return false;
     }
     struct rf_member named = record->value.lease->member;
@@ -562,7 +565,7 @@ void rf_lease_timers_run(struct rf_leases *leases)
     while (leases->timers_step < step) {
         struct rf_list *slot = &leases->timers[++leases->timers_step % RF_LEASE_TIMER_SLOTS];
         struct rf_lease_record *next = RF_LIST_FIRST(slot, struct rf_lease_record, timer);
-        while (next != NULL) {
+        while (next != nullptr) {
             struct rf_lease_record *record = next;
             next = RF_LIST_NEXT(record, struct rf_lease_record, timer);
             collect(leases, record);
@@ -588,14 +591,14 @@ struct rf_lease_table *rf_lease_table_find(const struct rf_leases *leases, uint6
             return leases->tables[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void rf_lease_table_drop(struct rf_leases *leases, size_t index)
 {
     struct rf_lease_table *table = leases->tables[index];
     for (size_t i = 0; i < table->log_count; i++) {
-        if (table->log[i].record != NULL) {
+        if (table->log[i].record != nullptr) {
             rf_lease_record_remove(leases, table->log[i].record);
         }
     }
@@ -622,7 +625,7 @@ bool rf_lease_table_is_superseded(const struct rf_leases *leases,
 void rf_lease_table_set_dirty(struct rf_leases *leases, const struct rf_lease_table *table)
 {
     for (size_t i = 0; i < table->log_count; i++) {
-        if (table->log[i].record != NULL) {
+        if (table->log[i].record != nullptr) {
             rf_list_set(&leases->dirty, &table->log[i].record->member->dirty, true);
         }
     }
@@ -639,12 +642,12 @@ static bool is_in_use(const struct rf_leases *leases, const struct rf_lease_tabl
 static void drop_oldest_table(struct rf_leases *leases, bool must_have_age)
 {
     static_assert((int)RF_LEASES_RUNS_MAX > RF_LEASES_STREAMS_MAX + 1, "one is not in use");
-    const struct rf_lease_table *oldest = NULL;
+    const struct rf_lease_table *oldest = nullptr;
     size_t index = 0;
     for (size_t i = 0; i < leases->tables_count; i++) {
         const struct rf_lease_table *table = leases->tables[i];
         if (!is_in_use(leases, table) && (table->heartbeat != 0 || !must_have_age) &&
-            (oldest == NULL || table->heartbeat_ns < oldest->heartbeat_ns ||
+            (oldest == nullptr || table->heartbeat_ns < oldest->heartbeat_ns ||
              (table->heartbeat_ns == oldest->heartbeat_ns && table->run < oldest->run))) {
             oldest = table;
             index = i;
@@ -656,10 +659,10 @@ static void drop_oldest_table(struct rf_leases *leases, bool must_have_age)
 struct rf_lease_table *rf_lease_table_get(struct rf_leases *leases, uint64_t run)
 {
     struct rf_lease_table *table = rf_lease_table_find(leases, run);
-    if (table == NULL) {
+    if (table == nullptr) {
         table = calloc(1, sizeof(*table));
-        if (table == NULL) {
-            return NULL;
+        if (table == nullptr) {
+            return nullptr;
         }
         if (leases->tables_count == RF_LEASE_TABLES_MAX) {
             drop_oldest_table(leases, false);
@@ -705,7 +708,7 @@ static void set_lapsed(struct rf_leases *leases, struct rf_lease_table *table, u
     }
     for (size_t i = 0; i < table->log_count; i++) {
         const struct rf_lease_record *record = table->log[i].record;
-        const uint32_t ttl_s = record != NULL ? rf_lease_ttl_s(&record->value) : 0;
+        const uint32_t ttl_s = record != nullptr ? rf_lease_ttl_s(&record->value) : 0;
         const uint32_t listed_s = ttl_s + RF_LEASES_DEPARTED_S;
         if (ttl_s != 0 &&
             ((low < ttl_s && ttl_s <= high) || (low < listed_s && listed_s <= high))) {

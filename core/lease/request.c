@@ -13,7 +13,7 @@
 /* NULL is valid. */
 static int check_text(const char *name, const char *text, struct rf_error *err)
 {
-    if (text == NULL) {
+    if (text == nullptr) {
         return 0;
     }
     const size_t size = strlen(text);
@@ -80,15 +80,16 @@ static int check_fields(const struct rf_lease_request *request, struct rf_error 
         check_number("ttl", member->ttl_s, 1, RF_LEASE_TTL_S_MAX, err) < 0) {
         return -EINVAL;
     }
-    if (lease->check == NULL && rf_check_settings_are_set(&lease->check_settings)) {
+    if (lease->check == nullptr && rf_check_settings_are_set(&lease->check_settings)) {
         return rf_error_set(err, -EINVAL,
                             "the settings of a check need `check`; add one, such as \"tcp\"");
     }
     struct rf_placement_spec spec;
-    if (member->placement != NULL && rf_placement_spec_parse(member->placement, &spec, err) < 0) {
+    if (member->placement != nullptr &&
+        rf_placement_spec_parse(member->placement, &spec, err) < 0) {
         return -EINVAL;
     }
-    if (member->addr == NULL) {
+    if (member->addr == nullptr) {
         return rf_error_set(err, -EINVAL,
                             "addr is missing; give the service's HOST:PORT, such as 10.0.0.5:8081");
     }
@@ -97,7 +98,7 @@ static int check_fields(const struct rf_lease_request *request, struct rf_error 
     if (check_addr(member->addr, &service, err) < 0) {
         return -EINVAL;
     }
-    return lease->check == NULL
+    return lease->check == nullptr
                ? 0
                : rf_check_target_parse_untrusted(lease->check, &service, &target, err);
 }
@@ -105,7 +106,7 @@ static int check_fields(const struct rf_lease_request *request, struct rf_error 
 static int check_mark(const struct rf_mark *mark, struct rf_error *err)
 {
     const bool names_member = rf_mark_names_member(mark->kind, mark->is_lifted);
-    if ((names_member && check_text("id", mark->id == NULL ? "" : mark->id, err) < 0) ||
+    if ((names_member && check_text("id", mark->id == nullptr ? "" : mark->id, err) < 0) ||
         check_text("reason", mark->reason, err) < 0) {
         return -EINVAL;
     }
@@ -127,14 +128,14 @@ static int check_mark(const struct rf_mark *mark, struct rf_error *err)
 int rf_lease_request_check(const struct rf_lease_request *request, struct rf_error *err)
 {
     const char *group = rf_lease_request_group(request);
-    if (check_text("group", group == NULL ? "" : group, err) < 0) {
+    if (check_text("group", group == nullptr ? "" : group, err) < 0) {
         return -EINVAL;
     }
     if (request->op == RF_LEASE_MARK) {
         return check_mark(&request->mark, err);
     }
     const struct rf_member *member = &request->lease.member;
-    if (check_text("id", member->id == NULL ? "" : member->id, err) < 0 ||
+    if (check_text("id", member->id == nullptr ? "" : member->id, err) < 0 ||
         check_text("addr", member->addr, err) < 0) {
         return -EINVAL;
     }
@@ -159,5 +160,5 @@ int rf_lease_request_check(const struct rf_lease_request *request, struct rf_err
         return check_fields(request, err);
     }
     struct rf_host_port service;
-    return member->addr == NULL ? 0 : check_addr(member->addr, &service, err);
+    return member->addr == nullptr ? 0 : check_addr(member->addr, &service, err);
 }

@@ -55,17 +55,18 @@ bool rf_lease_is_failing(bool was_failing, size_t failures, size_t passes, size_
 void rf_lease_add_check(struct rf_member *member, const struct rf_lease_check_result *failed,
                         bool awaits_check)
 {
-    if (failed != NULL) {
+    if (failed != nullptr) {
         member->output = failed->output;
     } else if (!member->is_unhealthy) {
-        member->output = awaits_check ? RF_LEASE_UNCHECKED_TEXT : NULL;
+        member->output = awaits_check ? RF_LEASE_UNCHECKED_TEXT : nullptr;
     }
     if (awaits_check) {
         member->failure = RF_FAILURE_NEVER_PASSED;
-    } else if (failed != NULL && (!member->is_unhealthy || member->failure == RF_FAILURE_TIMEOUT)) {
+    } else if (failed != nullptr &&
+               (!member->is_unhealthy || member->failure == RF_FAILURE_TIMEOUT)) {
         member->failure = failed->is_timeout ? RF_FAILURE_TIMEOUT : RF_FAILURE_ERROR;
     }
-    member->is_unhealthy |= awaits_check || failed != NULL;
+    member->is_unhealthy |= awaits_check || failed != nullptr;
 }
 
 /* ---- silence ---- */
@@ -73,7 +74,7 @@ void rf_lease_add_check(struct rf_member *member, const struct rf_lease_check_re
 bool rf_lease_hosts_add(struct rf_lease_hosts *hosts, const char *addr)
 {
     struct rf_host_port parsed;
-    const char *host = rf_host_port_parse(addr, 0, &parsed, NULL) == 0 ? parsed.host : addr;
+    const char *host = rf_host_port_parse(addr, 0, &parsed, nullptr) == 0 ? parsed.host : addr;
     const uint64_t hash = XXH3_64bits(host, strlen(host));
     size_t i = 0;
     while (i < hosts->count && hosts->hashes[i] != hash) {
@@ -117,7 +118,7 @@ static bool has_same_points(const struct rf_member *a, const struct rf_member *b
 static bool begins_to_vote(const struct rf_lease_facts *facts, const struct rf_member *member)
 {
     return rf_member_handover_stage(member) == RF_STAGE_JOINED &&
-           (facts->listed == NULL || facts->known == NULL ||
+           (facts->listed == nullptr || facts->known == nullptr ||
             rf_member_handover_stage(&facts->known->member) != RF_STAGE_JOINED);
 }
 
@@ -128,7 +129,7 @@ bool rf_lease_has_same_fields(const struct rf_lease *a, const struct rf_lease *b
     struct rf_lease other = *b;
     other.close_grace_s = a->close_grace_s;
     other.points = a->points;
-    other.allows_local = a->check == NULL ? a->allows_local : b->allows_local;
+    other.allows_local = a->check == nullptr ? a->allows_local : b->allows_local;
     return rf_fields_are_equal(rf_lease_fields, RF_FIELD_STORED, a, &other);
 }
 
@@ -154,10 +155,10 @@ static void set_reason(struct rf_lease *lease, uint64_t sequence,
                        const struct rf_lease_facts *facts)
 {
     struct rf_member *member = &lease->member;
-    const struct rf_member *before = facts->known != NULL ? &facts->known->member : NULL;
+    const struct rf_member *before = facts->known != nullptr ? &facts->known->member : nullptr;
     const bool is_draining = member->weight == 0;
-    member->since_ms = before == NULL ? first_since_ms(lease, sequence, facts) : facts->now_ms;
-    if (before != NULL && (before->weight == 0) == is_draining &&
+    member->since_ms = before == nullptr ? first_since_ms(lease, sequence, facts) : facts->now_ms;
+    if (before != nullptr && (before->weight == 0) == is_draining &&
         before->is_unhealthy == member->is_unhealthy) {
         member->reason = before->reason;
         member->since_ms = before->since_ms;
@@ -165,12 +166,12 @@ static void set_reason(struct rf_lease *lease, uint64_t sequence,
         member->reason = RF_REASON_DRAINING;
     } else if (member->is_unhealthy) {
         member->reason = RF_REASON_CHECK_FAILED;
-    } else if (facts->listed != NULL && facts->listed->member.instance < member->instance) {
+    } else if (facts->listed != nullptr && facts->listed->member.instance < member->instance) {
         member->reason = RF_REASON_REPLACED;
     } else {
         /* A joining member is unhealthy during its trial, although nothing has failed. */
         const bool has_recovered =
-            before != NULL && before->is_unhealthy && !rf_member_is_joining(before);
+            before != nullptr && before->is_unhealthy && !rf_member_is_joining(before);
         member->reason = has_recovered ? RF_REASON_RECOVERED : RF_REASON_REGISTERED;
     }
 }
@@ -198,29 +199,30 @@ int rf_lease_decide_put(const struct rf_lease_request *request, const struct rf_
                             (unsigned long long)request->sequence, RF_QUOTED(lease.member.id));
     }
     const struct rf_lease *known = facts->known;
-    const struct rf_lease *admitted = known != NULL ? known : facts->listed;
-    lease.is_numbered = lease.member.instance != 0 || (known != NULL && known->is_numbered);
+    const struct rf_lease *admitted = known != nullptr ? known : facts->listed;
+    lease.is_numbered = lease.member.instance != 0 || (known != nullptr && known->is_numbered);
     if (lease.member.instance == 0) {
         const uint64_t next = MAX(facts->now_ms, facts->assigned_instance + 1);
         lease.member.instance =
-            known != NULL ? known->member.instance : MIN(next, RF_LEASE_INSTANCE_MAX);
+            known != nullptr ? known->member.instance : MIN(next, RF_LEASE_INSTANCE_MAX);
     }
     if (!lease.member.has_weight) {
-        lease.member.weight = admitted != NULL && !admitted->member.has_weight
+        lease.member.weight = admitted != nullptr && !admitted->member.has_weight
                                   ? admitted->member.weight
                                   : RF_REPLICAS_DEFAULT;
     }
     /* An instance that is ready at its address does not wait again, even if it adds a check. */
     lease.awaits_check =
-        lease.check != NULL && (known == NULL || known->awaits_check ||
-                                (known->check == NULL && !is_ready(&known->member, false)) ||
-                                strcmp(known->member.addr, lease.member.addr) != 0);
+        lease.check != nullptr && (known == nullptr || known->awaits_check ||
+                                   (known->check == nullptr && !is_ready(&known->member, false)) ||
+                                   strcmp(known->member.addr, lease.member.addr) != 0);
     set_reason(&lease, request->sequence, facts);
     *ret_decision = (struct rf_lease_decision){
         .lease = lease,
-        .is_changed = known == NULL || !rf_lease_has_same_fields(known, &lease),
+        .is_changed = known == nullptr || !rf_lease_has_same_fields(known, &lease),
         .skips_sequence = request->sequence > facts->received_sequence + 1,
-        .needs_admission = admitted == NULL || !has_same_points(&admitted->member, &lease.member) ||
+        .needs_admission = admitted == nullptr ||
+                           !has_same_points(&admitted->member, &lease.member) ||
                            begins_to_vote(facts, &lease.member),
     };
     return 0;
@@ -229,7 +231,7 @@ int rf_lease_decide_put(const struct rf_lease_request *request, const struct rf_
 bool rf_lease_has_crashed(const struct rf_lease_request *request,
                           const struct rf_lease_facts *facts)
 {
-    return request->sequence != 0 && facts->known != NULL && !is_outdated(request, facts) &&
+    return request->sequence != 0 && facts->known != nullptr && !is_outdated(request, facts) &&
            strcmp(facts->known->member.addr, request->lease.member.addr) == 0;
 }
 
@@ -238,7 +240,7 @@ bool rf_lease_is_deleted_by(const struct rf_member *named, const struct rf_lease
     return named->instance != 0
                ? named->instance == lease->member.instance
                : !lease->is_numbered &&
-                     (named->addr == NULL || strcmp(named->addr, lease->member.addr) == 0);
+                     (named->addr == nullptr || strcmp(named->addr, lease->member.addr) == 0);
 }
 
 uint32_t rf_lease_tombstone_s(uint32_t ttl_s)

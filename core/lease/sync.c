@@ -39,14 +39,14 @@ int rf_leases_open(struct rf_leases *leases, const char *name, uint64_t run, str
                             RF_QUOTED(name));
     }
     int stream = 0;
-    while (stream < RF_LEASES_STREAMS_MAX && leases->streams[stream].table != NULL) {
+    while (stream < RF_LEASES_STREAMS_MAX && leases->streams[stream].table != nullptr) {
         stream++;
     }
     if (stream == RF_LEASES_STREAMS_MAX) {
         return rf_error_set(err, RF_ELIMIT, "the limit of %d peer streams is reached", stream);
     }
     struct rf_lease_table *table = rf_lease_table_get(leases, run);
-    if (table == NULL) {
+    if (table == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for a peer's table");
     }
     (void)snprintf(table->name, sizeof(table->name), "%s", name);
@@ -54,7 +54,7 @@ int rf_leases_open(struct rf_leases *leases, const char *name, uint64_t run, str
         table->agreed_ns = leases->time.now_ns;
     }
     for (size_t i = 0; i < leases->tables_count; i++) {
-        leases->tables[i]->cursors[stream] = (struct rf_lease_cursor){0};
+        leases->tables[i]->cursors[stream] = (struct rf_lease_cursor){};
     }
     leases->streams[stream] = (struct rf_lease_stream){
         .table = table, .received_ns = leases->time.now_ns, .wants_status = true};
@@ -67,7 +67,7 @@ int rf_leases_open(struct rf_leases *leases, const char *name, uint64_t run, str
 void rf_leases_close(struct rf_leases *leases, int stream)
 {
     leases->streams[stream].table->streams_count--;
-    leases->streams[stream].table = NULL;
+    leases->streams[stream].table = nullptr;
     rf_lease_update(leases);
 }
 
@@ -101,7 +101,7 @@ static bool has_changes(const struct rf_leases *leases, int stream,
 static struct rf_lease_table *next_table(const struct rf_leases *leases, int stream)
 {
     if (!leases->streams[stream].has_status) {
-        return NULL;
+        return nullptr;
     }
     if (has_changes(leases, stream, leases->own)) {
         return leases->own;
@@ -111,7 +111,7 @@ static struct rf_lease_table *next_table(const struct rf_leases *leases, int str
             return leases->tables[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The index of the first entry of the log after `version`. */
@@ -195,7 +195,7 @@ static size_t send_changes(struct rf_leases *leases, int stream, struct rf_lease
     changes.records = pointers;
     size_t size = 0;
     for (size_t i = log_position(table, cursor->version); i < table->log_count; i++) {
-        if (table->log[i].record == NULL) {
+        if (table->log[i].record == nullptr) {
             continue;
         }
         if (changes.n_records == BATCH_RECORDS_MAX || size >= BATCH_SIZE) {
@@ -230,7 +230,7 @@ static bool add_mark(void *context, const struct rf_mark_record *record)
 static size_t send_marks(const struct rf_leases *leases, struct rf_lease_stream *stream,
                          uint8_t *out)
 {
-    struct mark_batch batch = {0};
+    struct mark_batch batch = {};
     rf_leases_visit_marks(leases, &stream->sent_marks_version, add_mark, &batch);
     RfPeer__Drains drains = RF_PEER__DRAINS__INIT;
     drains.version = stream->sent_marks_version;
@@ -301,7 +301,7 @@ static size_t send_status(struct rf_leases *leases, struct rf_lease_stream *stre
     status.majority_ms = leases->holds.awaits_peer ? 0 : (uint32_t)(leases->majority_ns / RF_MS);
     status.hold_ms = (uint32_t)((leases->holds.left_ns + RF_MS - 1) / RF_MS);
     status.keeps_restored =
-        leases->has_snapshot && leases->holds.is_cluster_silent && leases->kept.first != NULL;
+        leases->has_snapshot && leases->holds.is_cluster_silent && leases->kept.first != nullptr;
     status.incomplete_ms = (uint32_t)(leases->warm_up_left_ns / RF_MS);
     status.secret = (ProtobufCBinaryData){sizeof(leases->secret.bytes), leases->secret.bytes};
     status.size = &size;
@@ -324,7 +324,7 @@ size_t rf_leases_send(struct rf_leases *leases, int number, uint8_t out[RF_LEASE
     struct rf_lease_stream *stream = &leases->streams[number];
     struct rf_lease_table *table = next_table(leases, number);
     const bool has_marks = stream->has_status && stream->sent_marks_version < leases->marks.version;
-    const bool is_caught_up = table == NULL && stream->has_status && !has_marks;
+    const bool is_caught_up = table == nullptr && stream->has_status && !has_marks;
     /* The first status message must precede the first heartbeat. The status carries the cluster
      * size, which the peer must know before the heartbeat makes it count this registry towards a
      * majority. */
@@ -338,7 +338,7 @@ size_t rf_leases_send(struct rf_leases *leases, int number, uint8_t out[RF_LEASE
     if (has_marks) {
         return send_marks(leases, stream, out);
     }
-    return table != NULL ? send_changes(leases, number, table, out) : 0;
+    return table != nullptr ? send_changes(leases, number, table, out) : 0;
 }
 
 /* ---- receiving ---- */
@@ -358,7 +358,7 @@ static int receive_versions(struct rf_leases *leases, int stream, const RfPeer__
     for (size_t i = 0; i < status->n_tables; i++) {
         const RfPeer__TableVersion *theirs = status->tables[i];
         struct rf_lease_table *table = rf_lease_table_get(leases, theirs->run);
-        if (table == NULL) {
+        if (table == nullptr) {
             return rf_error_set(err, -ENOMEM, "out of memory for a peer's table");
         }
         if (table == leases->own && theirs->version > table->version) {
@@ -484,7 +484,7 @@ static struct rf_lease_check decode_check(const RfPeer__Record *record)
             .state = (enum rf_lease_check_state)rf_earlier(record->failures, RF_LEASE_CHECK_FAILS),
             .is_timeout = record->failure == RF_FAILURE_TIMEOUT,
             .has_passed = record->has_passed,
-            .output = rf_lease_is_name(record->output) ? record->output : NULL}};
+            .output = rf_lease_is_name(record->output) ? record->output : nullptr}};
 }
 
 /* Returns false for a record of an unknown kind, or with a value that this release cannot use. */
@@ -494,7 +494,7 @@ static bool decode_record(const RfPeer__Record *record, struct decoded *decoded)
     if (record->kind > RF_RECORD_REVOCATION || record->stamp >= RF_LEASE_NUMBER_MAX ||
         (record->kind == RF_RECORD_LEASE && record->instance == 0) ||
         record->weight > RF_REPLICAS_MAX || record->points > RF_REPLICAS_MAX ||
-        (token != NULL && !rf_lease_is_name(token))) {
+        (token != nullptr && !rf_lease_is_name(token))) {
         return false;
     }
     decoded->value = (struct rf_lease_value){
@@ -511,7 +511,7 @@ static bool decode_record(const RfPeer__Record *record, struct decoded *decoded)
                                                  .sequence = record->sequence};
     if (record->kind == RF_RECORD_LEASE) {
         decoded->request.op = RF_LEASE_PUT;
-        decoded->request.lease.awaits_check &= decoded->request.lease.check != NULL;
+        decoded->request.lease.awaits_check &= decoded->request.lease.check != nullptr;
         decoded->value.lease = &decoded->request.lease;
         decoded->value.sequence = record->sequence;
     } else if (record->kind == RF_RECORD_CHECK) {
@@ -523,7 +523,7 @@ static bool decode_record(const RfPeer__Record *record, struct decoded *decoded)
                                         rf_from_field(record->addr), token, record->is_host_silent};
         decoded->value.tombstone = &decoded->tombstone;
     }
-    return rf_lease_request_check(&decoded->request, NULL) == 0;
+    return rf_lease_request_check(&decoded->request, nullptr) == 0;
 }
 
 static int receive_records(struct rf_leases *leases, struct rf_lease_table *table,
@@ -544,11 +544,11 @@ static int receive_records(struct rf_leases *leases, struct rf_lease_table *tabl
                 ? leases->time.now_ns + rf_earlier(record->remaining_ms, REMAINING_MS_MAX) * RF_MS
                 : 0;
         struct rf_lease_member *member = rf_lease_member_get(leases, record->group, record->id);
-        if (member != NULL && member->listed == NULL && value->kind == RF_RECORD_LEASE) {
+        if (member != nullptr && member->listed == nullptr && value->kind == RF_RECORD_LEASE) {
             rf_lease_detect_replacement(leases, member, &decoded.request);
         }
-        if (member == NULL || rf_lease_record_put(leases, table, member, value, record->version,
-                                                  deadline_ns) == NULL) {
+        if (member == nullptr || rf_lease_record_put(leases, table, member, value, record->version,
+                                                     deadline_ns) == nullptr) {
             return rf_error_set(err, -ENOMEM, "out of memory for a peer's lease");
         }
         leases->stamp = value->stamp > leases->stamp ? value->stamp : leases->stamp;
@@ -572,7 +572,7 @@ static void begin_snapshot(struct rf_lease_table *table)
 static void end_snapshot(struct rf_leases *leases, struct rf_lease_table *table)
 {
     for (size_t i = 0; i < table->log_count && table->log[i].version == 0; i++) {
-        if (table->log[i].record != NULL) {
+        if (table->log[i].record != nullptr) {
             rf_lease_record_remove(leases, table->log[i].record);
         }
     }
@@ -622,7 +622,7 @@ static int receive_changes(struct rf_leases *leases, struct rf_lease_stream *str
         return malformed("an invalid batch of changes", err);
     }
     struct rf_lease_table *table = rf_lease_table_get(leases, changes->run);
-    if (table == NULL) {
+    if (table == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for a peer's table");
     }
     (void)snprintf(table->name, sizeof(table->name), "%s", changes->name);
@@ -658,20 +658,20 @@ int rf_leases_receive(struct rf_leases *leases, int stream, struct rf_slice byte
     if (rf_leases_is_timed_out(leases, stream)) {
         return rf_error_set(err, -ETIMEDOUT, "no message for %d ms", RF_LEASES_SILENCE_MS);
     }
-    RfPeer__Message *message = rf_peer__message__unpack(NULL, bytes.size, bytes.data);
-    if (message == NULL) {
+    RfPeer__Message *message = rf_peer__message__unpack(nullptr, bytes.size, bytes.data);
+    if (message == nullptr) {
         return malformed("a message that cannot be decoded", err);
     }
     leases->streams[stream].received_ns = leases->time.now_ns;
     int code = 0; /* a message of an unknown type is skipped */
-    if (message->status != NULL) {
+    if (message->status != nullptr) {
         code = receive_status(leases, stream, message->status, err);
-    } else if (message->changes != NULL) {
+    } else if (message->changes != nullptr) {
         code = receive_changes(leases, &leases->streams[stream], message->changes, err);
-    } else if (message->drains != NULL) {
+    } else if (message->drains != nullptr) {
         code = receive_marks(leases, leases->streams[stream].table, message->drains, err);
     }
-    rf_peer__message__free_unpacked(message, NULL);
+    rf_peer__message__free_unpacked(message, nullptr);
     rf_lease_update(leases);
     return code;
 }

@@ -48,18 +48,18 @@ static int check_limits(const struct rf_leases *leases, const struct rf_lease_me
 
 static const struct rf_lease *running_lease(const struct rf_lease_member *member)
 {
-    return rf_lease_member_is_running(member) ? member->listed->value.lease : NULL;
+    return rf_lease_member_is_running(member) ? member->listed->value.lease : nullptr;
 }
 
 /* Returns the live lease of the greatest instance that `request` names, or NULL. */
 static const struct rf_lease_value *find_known(const struct rf_lease_member *member,
                                                const struct rf_lease *request)
 {
-    const struct rf_lease_value *known = NULL;
+    const struct rf_lease_value *known = nullptr;
     RF_LEASE_RECORD_EACH(at, member) {
         const struct rf_lease_value *value = &at->value;
         if (at->is_newest && rf_lease_is_named(request, value->lease, value->sequence) &&
-            (known == NULL || value->lease->member.instance > known->lease->member.instance)) {
+            (known == nullptr || value->lease->member.instance > known->lease->member.instance)) {
             known = value;
         }
     }
@@ -71,7 +71,7 @@ static struct rf_lease_record *find_own(const struct rf_leases *leases,
                                         const struct rf_lease_member *member, uint64_t instance)
 {
     struct rf_lease_record *own = rf_lease_find_in(member, leases->own, instance);
-    return own != NULL && !own->value.is_ended ? own : NULL;
+    return own != nullptr && !own->value.is_ended ? own : nullptr;
 }
 
 /* Whether a peer or the previous run may list an instance of which this registry knows nothing. One
@@ -80,9 +80,9 @@ static bool may_be_listed(const struct rf_leases *leases, const struct rf_lease_
                           const struct rf_member *named)
 {
     const bool has_started_recently = leases->warm_up_left_ns > 0 || !leases->had_majority;
-    return leases->holds.awaits_peer ||
-           (member->listed == NULL && has_started_recently && named->instance > leases->saved_ms &&
-            rf_freshness_wait_s(named->ttl_s) > leases->trusted_s);
+    return leases->holds.awaits_peer || (member->listed == nullptr && has_started_recently &&
+                                         named->instance > leases->saved_ms &&
+                                         rf_freshness_wait_s(named->ttl_s) > leases->trusted_s);
 }
 
 static struct rf_lease_facts facts_of(const struct rf_leases *leases,
@@ -91,10 +91,10 @@ static struct rf_lease_facts facts_of(const struct rf_leases *leases,
 {
     const struct rf_lease_record *own = find_own(leases, member, request->member.instance);
     const struct rf_lease_value *known = find_known(member, request);
-    struct rf_lease_facts facts = {.known = known != NULL ? known->lease : NULL,
-                                   .known_sequence = known != NULL ? known->sequence : 0,
+    struct rf_lease_facts facts = {.known = known != nullptr ? known->lease : nullptr,
+                                   .known_sequence = known != nullptr ? known->sequence : 0,
                                    .listed = running_lease(member),
-                                   .received_sequence = own != NULL ? own->received_sequence : 0,
+                                   .received_sequence = own != nullptr ? own->received_sequence : 0,
                                    .now_ms = leases->time.wall_us / 1000};
     facts.may_be_listed = may_be_listed(leases, member, &request->member);
     RF_LEASE_RECORD_EACH(at, member) {
@@ -119,9 +119,9 @@ struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
     const struct rf_lease *lease = &request->lease;
     const struct rf_lease_member *member =
         rf_lease_member_find(leases, lease->member.group, lease->member.id);
-    const struct rf_lease_value *known = member != NULL ? find_known(member, lease) : NULL;
-    return rf_lease_usage_of(&leases->accounts, member != NULL ? member->charges : NULL,
-                             known != NULL ? known->lease : NULL, lease);
+    const struct rf_lease_value *known = member != nullptr ? find_known(member, lease) : nullptr;
+    return rf_lease_usage_of(&leases->accounts, member != nullptr ? member->charges : nullptr,
+                             known != nullptr ? known->lease : nullptr, lease);
 }
 
 static int put(struct rf_leases *leases, struct rf_lease_member *member,
@@ -129,13 +129,13 @@ static int put(struct rf_leases *leases, struct rf_lease_member *member,
                struct rf_lease_record **ret_own, struct rf_error *err)
 {
     const struct rf_lease *stated = &request->lease;
-    if (member->listed == NULL) {
+    if (member->listed == nullptr) {
         rf_lease_detect_restart(leases, request);
         rf_lease_detect_replacement(leases, member, request);
     }
     struct rf_lease_facts facts = facts_of(leases, member, stated);
     struct rf_lease kept;
-    if (facts.listed != NULL && member->is_kept && facts.listed->member.instance != 0 &&
+    if (facts.listed != nullptr && member->is_kept && facts.listed->member.instance != 0 &&
         rf_lease_is_named(stated, facts.listed, member->listed->value.sequence)) {
         /* The instance continues as it is listed, although its record may say that it expired. */
         kept = *facts.listed;
@@ -147,18 +147,18 @@ static int put(struct rf_leases *leases, struct rf_lease_member *member,
     }
     struct rf_lease_decision decision;
     int code = rf_lease_decide_put(request, &facts, &decision, err);
-    if (code == 0 && facts.known == NULL) {
+    if (code == 0 && facts.known == nullptr) {
         code = check_limits(leases, member, stated->token, err);
     }
-    if (code == 0 && admit != NULL && decision.needs_admission) {
-        code = admit(context, &decision.lease, facts.listed == NULL, err);
+    if (code == 0 && admit != nullptr && decision.needs_admission) {
+        code = admit(context, &decision.lease, facts.listed == nullptr, err);
     }
     if (code < 0) {
         return code;
     }
     struct rf_lease_record *own = find_own(leases, member, decision.lease.member.instance);
     const uint64_t known_instance = rf_lease_latest_instance(member, &decision.lease);
-    if (own == NULL || decision.is_changed || decision.skips_sequence ||
+    if (own == nullptr || decision.is_changed || decision.skips_sequence ||
         known_instance > own->value.known_instance ||
         (leases->hosts.port != 0 && stated->close_grace_s != own->value.lease->close_grace_s) ||
         !rf_lease_has_same_fields(own->value.lease, &decision.lease)) {
@@ -167,7 +167,7 @@ static int put(struct rf_leases *leases, struct rf_lease_member *member,
                                              .sequence = request->sequence,
                                              .known_instance = known_instance};
         own = rf_lease_record_put(leases, leases->own, member, &value, leases->own->version + 1, 0);
-        if (own == NULL) {
+        if (own == nullptr) {
             return out_of_memory(err);
         }
     }
@@ -176,7 +176,7 @@ static int put(struct rf_leases *leases, struct rf_lease_member *member,
     own->deferred_s = 0;
     rf_lease_record_set_deadline(leases, own, leases->time.now_ns + stated->member.ttl_s * RF_S);
     leases->has_renewal = true;
-    if (facts.listed != NULL) {
+    if (facts.listed != nullptr) {
         rf_lease_note_visit(leases, own->member);
     }
     *ret_own = own;
@@ -189,16 +189,17 @@ static int deregister(struct rf_leases *leases, struct rf_lease_member *member,
     const struct rf_member *named = &request->lease.member;
     const struct rf_lease_value value = {
         .kind = RF_RECORD_DELETION,
-        .tombstone = &(struct rf_lease_tombstone){.instance = named->instance,
-                                                  .addr = named->instance == 0 ? named->addr : NULL,
-                                                  .token = request->lease.token},
+        .tombstone =
+            &(struct rf_lease_tombstone){.instance = named->instance,
+                                         .addr = named->instance == 0 ? named->addr : nullptr,
+                                         .token = request->lease.token},
         .reason = request->has_crashed ? RF_REASON_CRASHED : RF_REASON_STOPPED,
         .stamp = rf_lease_stamp(leases),
     };
-    const bool is_known = named->instance == 0 && named->addr == NULL
-                              ? running_lease(member) != NULL
-                              : find_known(member, &request->lease) != NULL;
-    if (!is_known && rf_lease_record_find(member, leases->own, &value) == NULL) {
+    const bool is_known = named->instance == 0 && named->addr == nullptr
+                              ? running_lease(member) != nullptr
+                              : find_known(member, &request->lease) != nullptr;
+    if (!is_known && rf_lease_record_find(member, leases->own, &value) == nullptr) {
         if (leases->own_tombstones_count >= RF_LEASES_TOMBSTONES_MAX) {
             return rf_lease_fail_tombstones(request, err);
         }
@@ -215,7 +216,7 @@ int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *req
                     uint64_t *ret_version, struct rf_error *err)
 {
     RF_ASSERT(request->op != RF_LEASE_CLOSED && request->op != RF_LEASE_MARK);
-    *ret_result = (struct rf_lease_result){0};
+    *ret_result = (struct rf_lease_result){};
     *ret_version = 0;
     if (leases->own->has_left) {
         return rf_error_set(err, -ESHUTDOWN, "this registry is leaving; retry on another registry");
@@ -223,18 +224,18 @@ int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *req
     const struct rf_member *named = &request->lease.member;
     /* A known member is not queued for merging here, because a renewal needs no merge. */
     struct rf_lease_member *member = rf_lease_member_find(leases, named->group, named->id);
-    member = member != NULL ? member : rf_lease_member_get(leases, named->group, named->id);
-    if (member == NULL) {
+    member = member != nullptr ? member : rf_lease_member_get(leases, named->group, named->id);
+    if (member == nullptr) {
         return out_of_memory(err);
     }
     rf_lease_member_recall(leases, member);
-    struct rf_lease_record *own = NULL;
+    struct rf_lease_record *own = nullptr;
     const uint64_t version = leases->own->version;
     const int code = request->op == RF_LEASE_DELETE
                          ? deregister(leases, member, request, err)
                          : put(leases, member, request, admit, context, &own, err);
     const bool is_changed = leases->own->version != version;
-    if (own != NULL) {
+    if (own != nullptr) {
         rf_lease_record_set_late(leases, own, false);
     }
     /* This merges the write into the view, and queues any change for rf_leases_peek_change. */
@@ -243,7 +244,7 @@ int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *req
         return code;
     }
     ret_result->is_changed = is_changed;
-    if (own == NULL) {
+    if (own == nullptr) {
         *ret_version = leases->own->version;
         return 0;
     }
@@ -251,7 +252,7 @@ int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *req
     ret_result->instance = own->value.lease->member.instance;
     ret_result->ttl_s = own->value.lease->member.ttl_s;
     const struct rf_lease *listed = running_lease(member);
-    return listed == NULL || listed->member.instance == ret_result->instance
+    return listed == nullptr || listed->member.instance == ret_result->instance
                ? 0
                : rf_lease_fail_standby(own->value.lease, err);
 }
@@ -262,7 +263,7 @@ void rf_leases_refused(struct rf_leases *leases, const struct rf_lease_request *
     const struct rf_lease_member *member =
         rf_lease_member_find(leases, lease->member.group, lease->member.id);
     struct rf_lease_record *own = find_own(leases, member, lease->member.instance);
-    if (own == NULL) {
+    if (own == nullptr) {
         return;
     }
     rf_lease_record_recall(leases, own);
@@ -310,7 +311,7 @@ static void revoke_member(void *context, struct rf_hash_table_link *link)
     RF_LEASE_RECORD_EACH(at, member) {
         const struct rf_lease_value *value = &at->value;
         const char *token = rf_lease_token(value);
-        if (token == NULL || value->kind == RF_RECORD_REVOCATION ||
+        if (token == nullptr || value->kind == RF_RECORD_REVOCATION ||
             (value->is_ended && !(at == member->listed && rf_lease_member_is_running(member))) ||
             !revocation->is_revoked(revocation->context, token, member->group->name)) {
             continue;
@@ -367,7 +368,7 @@ static struct rf_lease_check_result own_result(const struct rf_leases *leases,
     *ret_is_suspect = false;
     RF_LEASE_RECORD_EACH(at, lease->member) {
         const struct rf_lease_check_result *found = rf_lease_check_of(at, lease->value.lease);
-        if (found == NULL || found->state == RF_LEASE_CHECK_PASSES) {
+        if (found == nullptr || found->state == RF_LEASE_CHECK_PASSES) {
             continue;
         }
         *ret_is_suspect |= at->table->is_heard;
@@ -384,7 +385,7 @@ void rf_leases_visit_checks(const struct rf_leases *leases, rf_leases_visit_chec
 {
     RF_LIST_EACH(member, &leases->checked, struct rf_lease_member, checked) {
         RF_LEASE_RECORD_EACH(at, member) {
-            if (!at->is_newest || at->value.lease->check == NULL) {
+            if (!at->is_newest || at->value.lease->check == nullptr) {
                 continue;
             }
             bool is_suspect;
@@ -408,9 +409,10 @@ int rf_leases_report_check(struct rf_leases *leases, const struct rf_lease *leas
     const struct rf_lease_member *member =
         rf_lease_member_find(leases, lease->member.group, lease->member.id);
     const struct rf_lease_record *checked =
-        member != NULL ? rf_lease_find_checked(member, lease->member.instance, lease->member.addr)
-                       : NULL;
-    if (checked == NULL) {
+        member != nullptr
+            ? rf_lease_find_checked(member, lease->member.instance, lease->member.addr)
+            : nullptr;
+    if (checked == nullptr) {
         return 0;
     }
     const struct rf_lease_check_result before = own_result(leases, checked, &(bool){false});
@@ -421,7 +423,7 @@ int rf_leases_report_check(struct rf_leases *leases, const struct rf_lease *leas
     struct rf_lease_check_result after = *result;
     after.has_passed =
         checked->value.lease->awaits_check && (after.has_passed || before.has_passed);
-    const bool is_stored = rf_lease_put_check(leases, checked, &after) != NULL;
+    const bool is_stored = rf_lease_put_check(leases, checked, &after) != nullptr;
     rf_lease_merge(leases);
     return is_stored ? 0 : -ENOMEM;
 }

@@ -15,19 +15,19 @@ size_t rf_exits_position(const struct rf_exits *exits, const char *group)
 
 const struct rf_group_exits *rf_exits_find(const struct rf_exits *exits, const char *group)
 {
-    if (exits == NULL) {
-        return NULL;
+    if (exits == nullptr) {
+        return nullptr;
     }
     const size_t at = rf_exits_position(exits, group);
     return at < exits->count && strcmp(exits->groups[at].group, group) == 0 ? &exits->groups[at]
-                                                                            : NULL;
+                                                                            : nullptr;
 }
 
 struct rf_exits *rf_exits_copy(const struct rf_exits *exits)
 {
     const size_t size = sizeof(*exits) + exits->count * sizeof(exits->groups[0]);
     struct rf_exits *copy = malloc(size);
-    if (copy != NULL) {
+    if (copy != nullptr) {
         memcpy(copy, exits, size);
         copy->refs = 1;
     }
@@ -36,7 +36,7 @@ struct rf_exits *rf_exits_copy(const struct rf_exits *exits)
 
 struct rf_exits *rf_exits_retain(struct rf_exits *exits)
 {
-    if (exits != NULL) {
+    if (exits != nullptr) {
         exits->refs++;
     }
     return exits;
@@ -44,7 +44,7 @@ struct rf_exits *rf_exits_retain(struct rf_exits *exits)
 
 void rf_exits_release(struct rf_exits *exits)
 {
-    if (exits != NULL && --exits->refs == 0) {
+    if (exits != nullptr && --exits->refs == 0) {
         free(exits);
     }
 }

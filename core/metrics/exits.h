@@ -51,7 +51,7 @@ static inline bool rf_group_exits_are_recent(const struct rf_group_exits *exits,
 /* Whether the group is still reported as lost. Accepts NULL. */
 static inline bool rf_group_exits_show_loss(const struct rf_group_exits *exits, uint64_t now_ns)
 {
-    return exits != NULL && exits->is_lost && rf_group_exits_are_recent(exits, now_ns);
+    return exits != nullptr && exits->is_lost && rf_group_exits_are_recent(exits, now_ns);
 }
 
 /* The index of the first group whose name is not less than `group`, 0..count. */

@@ -17,7 +17,7 @@ int rf_connect_start(const struct rf_address *address, void (*prepare)(int fd))
     if (fd < 0) {
         return -errno;
     }
-    if (prepare != NULL) {
+    if (prepare != nullptr) {
         prepare(fd);
     }
     /* After EINTR the connection continues in the background, as after EINPROGRESS. */
@@ -32,8 +32,8 @@ int rf_connect_start(const struct rf_address *address, void (*prepare)(int fd))
 int rf_connect_result(int fd)
 {
     int error = 0;
-    struct sockaddr_storage own = {0};
-    struct sockaddr_storage peer = {0};
+    struct sockaddr_storage own = {};
+    struct sockaddr_storage peer = {};
     if (getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &(socklen_t){sizeof(error)}) == 0 &&
         error != 0) {
         return -error;

@@ -63,16 +63,16 @@ void rf_loop_wake(const struct rf_loop *loop)
 
 void rf_loop_stop(struct rf_loop *loop)
 {
-    if (loop->name == NULL) {
+    if (loop->name == nullptr) {
         return;
     }
     atomic_store(&loop->is_stopping, true);
     rf_loop_wake(loop);
-    (void)pthread_join(loop->thread, NULL); /* cannot fail for a joinable thread */
+    (void)pthread_join(loop->thread, nullptr); /* cannot fail for a joinable thread */
     (void)pthread_mutex_lock(&running_lock);
     rf_list_remove(&running, &loop->link);
     (void)pthread_mutex_unlock(&running_lock);
-    loop->name = NULL;
+    loop->name = nullptr;
 }
 
 void rf_loop_close(struct rf_loop *loop)

@@ -31,7 +31,7 @@ struct rf_address rf_source_toward(const struct rf_address *peer)
     to.port = PORT_ANY;
     struct sockaddr_storage sockaddr;
     socklen_t size = rf_address_to_sockaddr(&to, &sockaddr);
-    struct rf_address source = {0};
+    struct rf_address source = {};
     int fd = socket(sockaddr.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0) {
         return source;
@@ -63,14 +63,14 @@ static bool find_by_route(const struct rf_address *peer, struct rf_address *ret_
 static size_t add_interfaces(int family, struct rf_address *addresses, size_t count,
                              size_t count_max)
 {
-    struct ifaddrs *list = NULL;
+    struct ifaddrs *list = nullptr;
     if (getifaddrs(&list) != 0) {
         return count;
     }
-    for (const struct ifaddrs *at = list; at != NULL && count < count_max; at = at->ifa_next) {
+    for (const struct ifaddrs *at = list; at != nullptr && count < count_max; at = at->ifa_next) {
         /* A bridge without containers is up, but not running. */
         const unsigned wanted = IFF_UP | IFF_RUNNING;
-        if (at->ifa_addr == NULL || at->ifa_addr->sa_family != family ||
+        if (at->ifa_addr == nullptr || at->ifa_addr->sa_family != family ||
             (at->ifa_flags & wanted) != wanted) {
             continue;
         }
@@ -116,7 +116,7 @@ static bool find_by_default_route(bool ipv4_only, struct rf_address *ret_address
 enum rf_own_source rf_own_address(const struct rf_address *peer, bool ipv4_only,
                                   struct rf_address *ret_address)
 {
-    if (peer != NULL && peer->ip_size > 0) {
+    if (peer != nullptr && peer->ip_size > 0) {
         const struct rf_address to = rf_address_unmapped(peer);
         if ((to.ip_size == 4 || !ipv4_only) && find_by_route(&to, ret_address)) {
             return RF_OWN_ROUTE;
@@ -152,7 +152,7 @@ struct rf_address rf_first_peer(const char *const *peers, size_t peers_count)
     for (size_t i = 0; i < peers_count; i++) {
         struct rf_host_port host_port;
         struct rf_address address = {.port = PORT_ANY};
-        if (rf_host_port_parse(peers[i], PORT_ANY, &host_port, NULL) < 0) {
+        if (rf_host_port_parse(peers[i], PORT_ANY, &host_port, nullptr) < 0) {
             continue; /* reported when joining */
         }
         if (inet_pton(AF_INET, host_port.host, address.ip) == 1) {
@@ -164,7 +164,7 @@ struct rf_address rf_first_peer(const char *const *peers, size_t peers_count)
             return address;
         }
     }
-    return (struct rf_address){0};
+    return (struct rf_address){};
 }
 
 int rf_resolve_own(const struct rf_host_port *host_port, struct rf_address *ret_address,

@@ -80,7 +80,7 @@ static void *run(void *context)
     wake(lookup->event_fd);
     rf_close(&lookup->event_fd);
     lookup_unref(lookup);
-    return NULL;
+    return nullptr;
 }
 
 static int thread_start(struct rf_lookup *lookup)
@@ -97,9 +97,9 @@ static int thread_start(struct rf_lookup *lookup)
 static struct rf_lookup *lookup_new(const struct rf_host_port *host_port, struct rf_error *err)
 {
     struct rf_lookup *lookup = calloc(1, sizeof(*lookup));
-    if (lookup == NULL) {
+    if (lookup == nullptr) {
         (void)rf_error_set(err, -ENOMEM, "lookup of %s", host_port->host);
-        return NULL;
+        return nullptr;
     }
     lookup->host_port = *host_port;
     lookup->event_fd = -1;
@@ -111,7 +111,7 @@ int rf_lookup_start_by(rf_resolve *resolve, const struct rf_host_port *host_port
                        struct rf_lookup **ret_lookup, struct rf_error *err)
 {
     struct rf_lookup *lookup = lookup_new(host_port, err);
-    if (lookup == NULL) {
+    if (lookup == nullptr) {
         return -ENOMEM;
     }
     lookup->resolve = resolve;
@@ -143,7 +143,7 @@ int rf_lookup_start(const struct rf_host_port *host_port, int event_fd,
         return rf_lookup_start_by(rf_host_port_resolve, host_port, event_fd, ret_lookup, err);
     }
     struct rf_lookup *lookup = lookup_new(host_port, err);
-    if (lookup == NULL) {
+    if (lookup == nullptr) {
         return -ENOMEM;
     }
     lookup->addresses[0] = literal;
@@ -170,7 +170,7 @@ int rf_lookup_take(struct rf_lookup *lookup, struct rf_address addresses[RF_LOOK
 
 void rf_lookup_free(struct rf_lookup *lookup)
 {
-    if (lookup != NULL) {
+    if (lookup != nullptr) {
         lookup_unref(lookup);
     }
 }

@@ -23,7 +23,7 @@ int rf_saved_file_fail_read(const char *name, int code, struct rf_error *err)
 /* Returns true if an earlier start has already kept this very file as `ret_kept`. */
 static bool choose_kept_name(int dir_fd, const char *name, char ret_kept[NAME_MAX + 1])
 {
-    struct stat original = {0};
+    struct stat original = {};
     (void)fstatat(dir_fd, name, &original, 0); /* after a failure it equals no file */
     for (int number = 1; number <= RF_KEPT_FILES_MAX; number++) {
         (void)snprintf(ret_kept, NAME_MAX + 1, "%s" KEPT_INFIX "%d", name, number);
@@ -67,13 +67,13 @@ int rf_saved_file_count_kept(int dir_fd)
         return -errno;
     }
     DIR *directory = fdopendir(fd);
-    if (directory == NULL) {
+    if (directory == nullptr) {
         close(fd);
         return -ENOMEM;
     }
     int count = 0;
-    for (const struct dirent *entry; (entry = readdir(directory)) != NULL;) {
-        count += strstr(entry->d_name, KEPT_INFIX) != NULL;
+    for (const struct dirent *entry; (entry = readdir(directory)) != nullptr;) {
+        count += strstr(entry->d_name, KEPT_INFIX) != nullptr;
     }
     (void)closedir(directory);
     return count;

@@ -17,7 +17,7 @@ static const struct rf_address loopbacks[] = {{.ip = {127, 0, 0, 1}, .ip_size = 
 /* A closed port refuses at once. A busy server, whose accept queue is full, is silent instead. */
 static bool listens(const struct rf_address *address)
 {
-    const int fd = rf_connect_start(address, NULL);
+    const int fd = rf_connect_start(address, nullptr);
     if (fd < 0) {
         return false;
     }
@@ -75,16 +75,16 @@ bool rf_server_address_update(struct rf_server_address *server, const struct rf_
     struct rf_address candidates[CANDIDATES_MAX];
     const size_t count = list_candidates(guess, allows_loopback, candidates);
     *server = first_open(server, candidates, count);
-    const char *loopback_host = NULL;
+    const char *loopback_host = nullptr;
     if (!server->is_open && !allows_loopback) {
-        loopback_host = before.loopback_host != NULL ? before.loopback_host
-                                                     : rf_find_loopback_host(guess->port);
+        loopback_host = before.loopback_host != nullptr ? before.loopback_host
+                                                        : rf_find_loopback_host(guess->port);
     }
     /* It may have begun to listen after a better address had refused. */
     if (server->is_open || loopback_host != before.loopback_host) {
         *server = first_open(server, candidates, count);
     }
-    server->loopback_host = server->is_open ? NULL : loopback_host;
+    server->loopback_host = server->is_open ? nullptr : loopback_host;
     return !rf_server_address_equal(&before, server);
 }
 
@@ -103,7 +103,7 @@ const char *rf_find_loopback_host(uint16_t port)
             return hosts[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int rf_server_loopback_error(const char *loopback_host, const char *addr, struct rf_error *err)

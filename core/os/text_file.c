@@ -30,7 +30,7 @@ static int accept_text(char *text, size_t *size, struct rf_error *err)
         }
         for (end = line; *(end += strcspn(end, "\r\n")) == '\r'; end++) {
             /* White space follows a CR where sed has appended words to a line. */
-            if (strchr(" \t\r\n", end[1]) == NULL) {
+            if (strchr(" \t\r\n", end[1]) == nullptr) {
                 return rf_error_set(err, -EILSEQ,
                                     "a line ends with a carriage return (CR) alone. Save the file "
                                     "with LF or CRLF line ends");
@@ -59,7 +59,7 @@ static int read_open(int fd, size_t size_max, struct rf_slice *ret_contents, str
                             size_max);
     }
     char *text = calloc(1, (size_t)status.st_size + 1);
-    if (text == NULL) {
+    if (text == nullptr) {
         return fail(-ENOMEM, err);
     }
     size_t size = 0;
@@ -95,7 +95,7 @@ int rf_text_file_read(const char *path, size_t size_max, struct rf_slice *ret_co
 
 void rf_text_file_free(struct rf_slice contents)
 {
-    if (contents.data != NULL) {
+    if (contents.data != nullptr) {
         explicit_bzero((void *)contents.data, contents.size);
         free((void *)contents.data);
     }

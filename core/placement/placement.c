@@ -63,7 +63,7 @@ static uint64_t point_crc32(const char *id, size_t id_size, uint32_t number)
 static void points_crc32(const char *id, uint32_t first, size_t count, uint64_t *ret_points)
 {
     const size_t id_size = strlen(id);
-    uint64_t by_digit[10] = {0};
+    uint64_t by_digit[10] = {};
     for (uint32_t i = 0; i < 10 && i < count; i++) {
         const uint32_t digit = (first + i) % 10;
         by_digit[digit] = point_crc32(id, id_size, digit);
@@ -82,8 +82,8 @@ static uint32_t nginx_start(const char *text)
 {
     const bool is_socket = strncasecmp(text, "unix:", 5) == 0;
     const char *host = is_socket ? text + 5 : text;
-    const char *colon = is_socket ? NULL : strrchr(host, ':');
-    if (colon == NULL || colon[1 + strspn(colon + 1, DIGITS)] != '\0') {
+    const char *colon = is_socket ? nullptr : strrchr(host, ':');
+    if (colon == nullptr || colon[1 + strspn(colon + 1, DIGITS)] != '\0') {
         return rf_crc32(host, strlen(host) + 1);
     }
     uint32_t crc = rf_crc32(host, (size_t)(colon - host));
@@ -142,7 +142,7 @@ static void points_nginx(const char *text, uint32_t first, size_t count, uint64_
 static void points_from(const uint32_t *start, const char *text, uint32_t first, size_t count,
                         uint64_t *ret_points)
 {
-    if (start == NULL) {
+    if (start == nullptr) {
         /* Do not derive a server id from the string: only 20 bits count, so ids would collide. */
         const uint64_t seed = XXH3_64bits(text, strlen(text));
         for (size_t i = 0; i < count; i++) {
@@ -164,21 +164,21 @@ static bool is_server_id(const char *text)
 
 static void points_haproxy(const char *text, uint32_t first, size_t count, uint64_t *ret_points)
 {
-    const uint32_t start = (uint32_t)strtoull(text, NULL, 10) * 4096;
-    points_from(is_server_id(text) ? &start : NULL, text, first, count, ret_points);
+    const uint32_t start = (uint32_t)strtoull(text, nullptr, 10) * 4096;
+    points_from(is_server_id(text) ? &start : nullptr, text, first, count, ret_points);
 }
 
 static void points_haproxy_3_0(const char *text, uint32_t first, size_t count, uint64_t *ret_points)
 {
-    const uint32_t start = rf_hash_avalanche((uint32_t)strtoull(text, NULL, 10));
-    points_from(is_server_id(text) ? &start : NULL, text, first, count, ret_points);
+    const uint32_t start = rf_hash_avalanche((uint32_t)strtoull(text, nullptr, 10));
+    points_from(is_server_id(text) ? &start : nullptr, text, first, count, ret_points);
 }
 
 /* HAProxy reads an IPv4 address in the CPU's byte order. This is the little-endian result. */
 static bool hash_address(const char *text, bool with_port, uint32_t *ret_hash)
 {
     struct rf_host_port parsed;
-    if (rf_host_port_parse(text, with_port ? 0 : 1, &parsed, NULL) < 0) {
+    if (rf_host_port_parse(text, with_port ? 0 : 1, &parsed, nullptr) < 0) {
         return false;
     }
     const uint32_t seed = with_port ? rf_hash_avalanche(parsed.port) : 0;
@@ -195,14 +195,16 @@ static void points_haproxy_addr(const char *text, uint32_t first, size_t count,
                                 uint64_t *ret_points)
 {
     uint32_t start;
-    points_from(hash_address(text, false, &start) ? &start : NULL, text, first, count, ret_points);
+    points_from(hash_address(text, false, &start) ? &start : nullptr, text, first, count,
+                ret_points);
 }
 
 static void points_haproxy_addr_port(const char *text, uint32_t first, size_t count,
                                      uint64_t *ret_points)
 {
     uint32_t start;
-    points_from(hash_address(text, true, &start) ? &start : NULL, text, first, count, ret_points);
+    points_from(hash_address(text, true, &start) ? &start : nullptr, text, first, count,
+                ret_points);
 }
 
 /* A member's hash key and a separator, followed by space for a point number. */
@@ -221,9 +223,9 @@ static void label_init(struct label *label, const char *text, size_t size, const
 static void label_init_memcached(struct label *label, const char *text)
 {
     const char *port = strrchr(text, ':');
-    bool is_default = port != NULL && strcmp(port, ":11211") == 0;
+    bool is_default = port != nullptr && strcmp(port, ":11211") == 0;
     label_init(label, text, is_default ? (size_t)(port - text) : strlen(text),
-               port == NULL && text[0] == '/' ? ":0-" : "-");
+               port == nullptr && text[0] == '/' ? ":0-" : "-");
 }
 
 /* Appends the number, and returns the label's total size. */
@@ -303,7 +305,7 @@ static uint64_t key_ketama(const void *key, size_t size)
 
 static uint64_t key_ring_hash(const void *key, size_t size)
 {
-    return XXH64(key != NULL ? key : "", size, 0);
+    return XXH64(key != nullptr ? key : "", size, 0);
 }
 
 static uint64_t key_haproxy(const void *key, size_t size)

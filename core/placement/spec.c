@@ -26,7 +26,7 @@ enum {
 /* HAProxy's `balance source`, for the text of an IP address. Other keys get its default hash. */
 static uint32_t hash_source(const void *key, size_t size)
 {
-    uint32_t words[4] = {0};
+    uint32_t words[4] = {};
     return rf_ip_parse(key, size, words) > 0 ? be32toh(words[0] ^ words[1] ^ words[2] ^ words[3])
                                              : rf_hash_sdbm(key, size);
 }
@@ -46,8 +46,8 @@ static const struct function {
     enum rf_placement placement;
     bool has_avalanche;
 } functions[] = {
-    {0},
-    {"md5", NULL, RF_PLACEMENT_KETAMA, false},
+    {},
+    {"md5", nullptr, RF_PLACEMENT_KETAMA, false},
     {"fnv1a_64", rf_hash_fnv1a_64, RF_PLACEMENT_KETAMA, false},
     {"fnv1_64", rf_hash_fnv1_64, RF_PLACEMENT_KETAMA, false},
     {"fnv1a_32", rf_hash_fnv1a_32, RF_PLACEMENT_KETAMA, false},
@@ -59,7 +59,7 @@ static const struct function {
     {"hsieh", rf_hash_hsieh, RF_PLACEMENT_KETAMA, false},
     {"jenkins", rf_hash_jenkins, RF_PLACEMENT_KETAMA, false},
     {"one_at_a_time", rf_hash_one_at_a_time, RF_PLACEMENT_KETAMA, false},
-    {"sdbm:avalanche", NULL, RF_PLACEMENT_HAPROXY, true},
+    {"sdbm:avalanche", nullptr, RF_PLACEMENT_HAPROXY, true},
     {"sdbm", rf_hash_sdbm, RF_PLACEMENT_HAPROXY, false},
     {"djb2:avalanche", rf_hash_djb2, RF_PLACEMENT_HAPROXY, true},
     {"djb2", rf_hash_djb2, RF_PLACEMENT_HAPROXY, false},
@@ -94,7 +94,7 @@ static uint8_t take_function(const char **rest, enum rf_placement placement)
 {
     for (size_t i = 1; i < sizeof(functions) / sizeof(functions[0]); i++) {
         if (has_function(placement, i) && take(rest, functions[i].name)) {
-            return functions[i].hash == NULL ? 0 : (uint8_t)i;
+            return functions[i].hash == nullptr ? 0 : (uint8_t)i;
         }
     }
     return 0;
@@ -140,7 +140,7 @@ int rf_placement_spec_parse(const char *text, struct rf_placement_spec *ret_spec
     char name[RF_QUOTE_SIZE];
     (void)snprintf(name, sizeof(name), "%s", text);
     name[strcspn(name, ":")] = '\0';
-    struct rf_placement_spec spec = {0};
+    struct rf_placement_spec spec = {};
     int code = rf_placement_parse(name, &spec.placement, err);
     if (code < 0) {
         return code;
@@ -186,7 +186,7 @@ bool rf_placement_spec_next(struct rf_placement_spec *spec)
     const enum rf_placement placement = spec->placement;
     for (size_t i = spec->function + 1U;
          !spec->is_npm && i < sizeof(functions) / sizeof(functions[0]); i++) {
-        if (has_function(placement, i) && functions[i].hash != NULL) {
+        if (has_function(placement, i) && functions[i].hash != nullptr) {
             *spec = (struct rf_placement_spec){.placement = placement, .function = (uint8_t)i};
             return true;
         }
@@ -224,12 +224,12 @@ int rf_placement_spec_compare(struct rf_placement_spec a, struct rf_placement_sp
 static void narrow_to_tag(const char tag[2], const char **key, size_t *size)
 {
     const char *start = memchr(*key, tag[0], *size);
-    if (start == NULL) {
+    if (start == nullptr) {
         return;
     }
     start++;
     const char *end = memchr(start, tag[1], (size_t)(*key + *size - start));
-    if (end != NULL && end > start) {
+    if (end != nullptr && end > start) {
         *key = start;
         *size = (size_t)(end - start);
     }
@@ -329,8 +329,8 @@ static int compare_points(const void *a, const void *b)
 {
     const struct rf_weighted_member *x = *(const struct rf_weighted_member *const *)a;
     const struct rf_weighted_member *y = *(const struct rf_weighted_member *const *)b;
-    int order = strcmp(x->hash_key != NULL ? x->hash_key : x->id,
-                       y->hash_key != NULL ? y->hash_key : y->id);
+    int order = strcmp(x->hash_key != nullptr ? x->hash_key : x->id,
+                       y->hash_key != nullptr ? y->hash_key : y->id);
     return order != 0 ? order : strcmp(x->id, y->id);
 }
 
@@ -348,7 +348,7 @@ static int count_ring_hash(const struct rf_weighted_member *members, size_t memb
                            const struct weights *all, uint32_t *ret_counts, struct rf_error *err)
 {
     const struct rf_weighted_member **sorted = calloc(members_count, sizeof(const void *));
-    if (sorted == NULL) {
+    if (sorted == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for the points of %zu members",
                             members_count);
     }

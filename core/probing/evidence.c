@@ -133,8 +133,8 @@ size_t rf_hosts_own_votes(const struct rf_hosts *hosts, uint64_t now_ns,
 void rf_hosts_add_vote(struct rf_hosts *hosts, struct rf_host_votes *votes, const char *name,
                        uint32_t missed_count)
 {
-    struct rf_host *host = rf_map_find(&hosts->by_name, name, NULL);
-    if (host != NULL && votes->count < RF_SUSPECTS_MAX) {
+    struct rf_host *host = rf_map_find(&hosts->by_name, name, nullptr);
+    if (host != nullptr && votes->count < RF_SUSPECTS_MAX) {
         votes->items[votes->count++] = (struct rf_host_vote){host->key.link.hash, missed_count};
         /* A verdict needs the votes of all heard registries, and the routine probe may be late. */
         rf_hosts_request_probe(hosts, host);

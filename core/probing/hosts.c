@@ -59,8 +59,8 @@ void rf_hosts_set_unproven(struct rf_hosts *hosts, struct rf_host *host)
 void rf_hosts_report_probe(struct rf_hosts *hosts, const char *name, bool is_answered,
                            uint64_t now_ns)
 {
-    struct rf_host *host = rf_map_find(&hosts->by_name, name, NULL);
-    if (host == NULL) {
+    struct rf_host *host = rf_map_find(&hosts->by_name, name, nullptr);
+    if (host == nullptr) {
         return;
     }
     if (is_answered) {
@@ -106,7 +106,7 @@ static void insert_shuffled(struct rf_probed_group *group, struct rf_probed_memb
                             const char *id)
 {
     const size_t last = group->count++;
-    const size_t index = rf_map_hash(last, id, NULL) % group->count;
+    const size_t index = rf_map_hash(last, id, nullptr) % group->count;
     if (index != last) {
         place(group, group->members[index], last);
     }
@@ -123,18 +123,19 @@ struct rf_probed_member *rf_hosts_add_member(struct rf_hosts *hosts, struct rf_p
                                              const char *id, const char *name)
 {
     if (!RF_GROW(group->members, group->count, group->capacity)) {
-        return NULL;
+        return nullptr;
     }
     struct rf_probed_member *probed = malloc(sizeof(*probed));
-    if (probed == NULL) {
-        return NULL;
+    if (probed == nullptr) {
+        return nullptr;
     }
-    struct rf_host *host = rf_map_get(&hosts->by_name, offsetof(struct rf_host, name), name, NULL);
-    if (host == NULL) {
+    struct rf_host *host =
+        rf_map_get(&hosts->by_name, offsetof(struct rf_host, name), name, nullptr);
+    if (host == nullptr) {
         free(probed);
-        return NULL;
+        return nullptr;
     }
-    if (host->members.first == NULL) {
+    if (host->members.first == nullptr) {
         queue(hosts, host);
     }
     *probed = (struct rf_probed_member){.host = host};
@@ -170,7 +171,7 @@ void rf_hosts_remove_member(struct rf_hosts *hosts, struct rf_probed_group *grou
 
     struct rf_host *host = probed->host;
     rf_list_remove(&host->members, &probed->at_host);
-    if (host->members.first == NULL) {
+    if (host->members.first == nullptr) {
         rf_list_remove(&hosts->routine, &host->routine);
         rf_list_set(&hosts->requested, &host->requested, false);
         rf_map_delete(&hosts->by_name, host);
@@ -212,7 +213,7 @@ static void choose_urgent(struct rf_hosts *hosts, size_t probes_max, struct rf_h
             choose(hosts, host, round);
         }
     }
-    while (round->count < probes_max && hosts->requested.first != NULL) {
+    while (round->count < probes_max && hosts->requested.first != nullptr) {
         choose(hosts, RF_CONTAINER(hosts->requested.first, struct rf_host, requested), round);
     }
 }
@@ -222,7 +223,7 @@ static void choose_routine(struct rf_hosts *hosts, size_t probes_max, struct rf_
 {
     for (size_t i = 0; i < RF_HOSTS_ROUTINE_MAX && round->count < probes_max; i++) {
         struct rf_host *host = RF_LIST_FIRST(&hosts->routine, struct rf_host, routine);
-        if (host == NULL || hosts->round < host->queued_round + RF_HOSTS_ROUNDS_PER_S) {
+        if (host == nullptr || hosts->round < host->queued_round + RF_HOSTS_ROUNDS_PER_S) {
             return;
         }
         if (never_answers(host) &&

@@ -44,14 +44,14 @@ void rf_claims_fini(struct rf_claims *claims)
 
 enum rf_member_source rf_claims_owner(const struct rf_claims *claims, const char *group)
 {
-    const struct owner *owner = rf_map_find(&claims->owners, group, NULL);
-    return owner != NULL ? owner->source : RF_CLAIM_NONE;
+    const struct owner *owner = rf_map_find(&claims->owners, group, nullptr);
+    return owner != nullptr ? owner->source : RF_CLAIM_NONE;
 }
 
 bool rf_claims_set_owner(struct rf_claims *claims, const char *group, enum rf_member_source owner)
 {
-    struct owner *item = rf_map_get(&claims->owners, sizeof(*item), group, NULL);
-    if (item == NULL) {
+    struct owner *item = rf_map_get(&claims->owners, sizeof(*item), group, nullptr);
+    if (item == nullptr) {
         return false;
     }
     item->source = owner;
@@ -91,8 +91,8 @@ static enum rf_standing standing_of_owner(struct rf_member_table_sums sums,
 static struct rival *find_rival(const struct rf_claims *claims, const char *group,
                                 enum rf_member_source source)
 {
-    struct rival *rival = rf_map_find(&claims->rivals, group, NULL);
-    while (rival != NULL && rival->source != source) {
+    struct rival *rival = rf_map_find(&claims->rivals, group, nullptr);
+    while (rival != nullptr && rival->source != source) {
         rival = rf_map_find_next(rival);
     }
     return rival;
@@ -101,7 +101,7 @@ static struct rival *find_rival(const struct rf_claims *claims, const char *grou
 /* Accepts NULL. */
 static enum rf_standing best_of(const struct rival *rival)
 {
-    enum rf_standing best = rival != NULL ? RF_STANDING_HEALTHY : RF_STANDING_ABSENT;
+    enum rf_standing best = rival != nullptr ? RF_STANDING_HEALTHY : RF_STANDING_ABSENT;
     while (best > RF_STANDING_ABSENT && rival->counts[best] == 0) {
         best--;
     }
@@ -184,7 +184,7 @@ static struct entry *find(const struct rf_claims *claims, uint8_t index, const c
                           const char *id)
 {
     struct entry *entry = rf_map_find(&claims->displaced, id, group);
-    while (entry != NULL && entry->index != index) {
+    while (entry != nullptr && entry->index != index) {
         entry = rf_map_find_next(entry);
     }
     return entry;
@@ -195,8 +195,8 @@ static struct rival *get_rival(struct rf_claims *claims, const struct rf_member 
 {
     const enum rf_member_source source = rf_claim_of(member->source);
     struct rival *rival = find_rival(claims, member->group, source);
-    if (rival == NULL &&
-        (rival = rf_map_add(&claims->rivals, sizeof(*rival), member->group, NULL)) != NULL) {
+    if (rival == nullptr &&
+        (rival = rf_map_add(&claims->rivals, sizeof(*rival), member->group, nullptr)) != nullptr) {
         rival->source = source;
     }
     return rival;
@@ -223,13 +223,13 @@ bool rf_claims_displace(struct rf_claims *claims, uint8_t index, const struct rf
                         bool is_drained, bool is_duplicate)
 {
     struct entry *entry = find(claims, index, member->group, member->id);
-    if (entry == NULL) {
+    if (entry == nullptr) {
         entry = rf_map_add(&claims->displaced, sizeof(*entry), member->id, member->group);
-        if (entry == NULL) {
+        if (entry == nullptr) {
             return false;
         }
         entry->rival = get_rival(claims, member);
-        if (entry->rival == NULL) {
+        if (entry->rival == nullptr) {
             rf_map_delete(&claims->displaced, entry);
             return false;
         }
@@ -248,7 +248,7 @@ void rf_claims_note_mark(struct rf_claims *claims, const struct rf_mark *mark)
         return;
     }
     for (struct entry *entry = rf_map_find(&claims->displaced, mark->id, mark->group);
-         entry != NULL; entry = rf_map_find_next(entry)) {
+         entry != nullptr; entry = rf_map_find_next(entry)) {
         if (!rf_source_kinds[entry->source].has_fencing_tokens) {
             set_standing(entry, mark->is_lifted ? entry->undrained : RF_STANDING_NO_KEYS);
         }
@@ -259,15 +259,15 @@ bool rf_claims_forget(struct rf_claims *claims, uint8_t index, const char *group
 {
     struct rf_map *map = &claims->displaced;
     const size_t count = map->table.count;
-    struct entry *named = id != NULL ? find(claims, index, group, id) : NULL;
-    if (named != NULL) {
+    struct entry *named = id != nullptr ? find(claims, index, group, id) : nullptr;
+    if (named != nullptr) {
         remove_entry(claims, named);
     }
-    if (id != NULL) {
-        return named != NULL;
+    if (id != nullptr) {
+        return named != nullptr;
     }
     RF_MAP_EACH(entry, map, struct entry) {
-        if (entry->index == index && (group == NULL || strcmp(entry->key.group, group) == 0)) {
+        if (entry->index == index && (group == nullptr || strcmp(entry->key.group, group) == 0)) {
             remove_entry(claims, entry);
         }
     }
@@ -277,7 +277,7 @@ bool rf_claims_forget(struct rf_claims *claims, uint8_t index, const char *group
 void rf_claims_describe(struct rf_claims *claims, enum rf_member_source source,
                         struct rf_external_status *status)
 {
-    const struct entry *first = NULL; /* the example to report: the lowest group and id */
+    const struct entry *first = nullptr; /* the example to report: the lowest group and id */
     status->displaced_count = 0;
     RF_MAP_EACH(entry, &claims->displaced, struct entry) {
         const enum rf_member_source owner = rf_claims_owner(claims, entry->key.group);
@@ -286,12 +286,12 @@ void rf_claims_describe(struct rf_claims *claims, enum rf_member_source source,
             continue;
         }
         status->displaced_count++;
-        const int order = first == NULL ? -1 : strcmp(entry->key.group, first->key.group);
+        const int order = first == nullptr ? -1 : strcmp(entry->key.group, first->key.group);
         if (order < 0 || (order == 0 && strcmp(entry->key.name, first->key.name) < 0)) {
             first = entry;
         }
     }
-    if (first != NULL) {
+    if (first != nullptr) {
         (void)snprintf(status->displaced, sizeof(status->displaced), "%s in %s, from %s",
                        RF_QUOTED(first->key.name), RF_QUOTED(first->key.group),
                        rf_member_source_name(first->source));

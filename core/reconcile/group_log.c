@@ -18,12 +18,12 @@ static const char *find_go_registry(const struct rf_catalog *catalog)
 {
     const struct rf_group *group =
         rf_catalog_group(catalog, RF_REGISTRY_GROUP, strlen(RF_REGISTRY_GROUP));
-    RF_TREE_EACH(struct rf_member, member, group != NULL ? group->members : NULL) {
+    RF_TREE_EACH(struct rf_member, member, group != nullptr ? group->members : nullptr) {
         if (rf_member_is_in_ring(member) && member->is_go_registry) {
             return member->id;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The members of a catalog are resolved, so this reads the tags from the table. */
@@ -32,7 +32,7 @@ static void log_all_ignored_replicas(struct rf_reconciler *reconciler, const str
     RF_TREE_EACH(struct rf_member, member, group->members) {
         const struct rf_member *stored =
             rf_member_table_find(reconciler->table, group->name, member->id);
-        if (stored != NULL) {
+        if (stored != nullptr) {
             rf_reconciler_log_ignored_replicas(reconciler, stored);
         }
     }
@@ -44,21 +44,22 @@ static void log_all_ignored_replicas(struct rf_reconciler *reconciler, const str
 static void log_placement_change(struct rf_reconciler *reconciler, const struct rf_group *before,
                                  const struct rf_group *group)
 {
-    if (group->spec_conflicts_count > 0 && (before == NULL || before->spec_conflicts_count == 0)) {
+    if (group->spec_conflicts_count > 0 &&
+        (before == nullptr || before->spec_conflicts_count == 0)) {
         rf_log(
             &reconciler->log, RF_LOG_WARN,
             "placement_disputed group=%s used=%s spec_conflicts_count=%zu text=\"its members "
             "request different placements, and the majority wins: give all the same -placement\"",
             RF_QUOTED(group->name), group->spec_text, group->spec_conflicts_count);
     }
-    if (before != NULL && before->in_ring_count > 0 &&
+    if (before != nullptr && before->in_ring_count > 0 &&
         rf_placement_spec_compare(before->spec, group->spec) != 0) {
         rf_log(&reconciler->log, RF_LOG_INFO,
                "placement_changed group=%s from=%s to=%s text=\"its keys get new owners\"",
                RF_QUOTED(group->name), before->spec_text, group->spec_text);
     }
     if (group->spec.placement == RF_PLACEMENT_V2 &&
-        (before == NULL || before->spec.placement != RF_PLACEMENT_V2)) {
+        (before == nullptr || before->spec.placement != RF_PLACEMENT_V2)) {
         log_all_ignored_replicas(reconciler, group);
     }
 }
@@ -88,28 +89,29 @@ static const struct rf_member *find_light(const struct rf_group *before,
 {
     const bool is_by_id = rf_placement_is_by_id(group->spec.placement);
     if (group->in_ring_count < 2 ||
-        (!is_by_id && (group->ring == NULL || (before != NULL && before->ring == group->ring)))) {
-        return NULL;
+        (!is_by_id &&
+         (group->ring == nullptr || (before != nullptr && before->ring == group->ring)))) {
+        return nullptr;
     }
     if (!is_by_id && rf_ring_members_count(group->ring) == group->in_ring_count) {
         for (size_t i = 0; i < rf_ring_slots_count(group->ring); i++) {
             if (rf_ring_share(group->ring, (uint16_t)i) == 0 &&
-                rf_group_slot(group, (uint16_t)i) != NULL) {
+                rf_group_slot(group, (uint16_t)i) != nullptr) {
                 return rf_group_slot(group, (uint16_t)i);
             }
         }
-        return NULL;
+        return nullptr;
     }
-    const bool is_delta = is_by_id && before != NULL && before->in_ring_count > 1;
+    const bool is_delta = is_by_id && before != nullptr && before->in_ring_count > 1;
     struct rf_tree_cursor cursor =
         rf_group_members(group, rf_slice("", 0), is_delta ? before->version : 0);
-    for (const struct rf_member *member; (member = rf_group_next(&cursor)) != NULL;) {
+    for (const struct rf_member *member; (member = rf_group_next(&cursor)) != nullptr;) {
         if (rf_member_is_in_ring(member) &&
             (is_by_id ? member->weight < POINTS_LIKELY_MIN : rf_group_share(group, member) == 0)) {
             return member;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Warns about a member that gets too few keys. Only one member is named, because a wrong weight
@@ -119,7 +121,7 @@ static void log_low_weight(struct rf_reconciler *reconciler, const struct rf_gro
 {
     const bool is_by_id = rf_placement_is_by_id(group->spec.placement);
     const struct rf_member *member = find_light(before, group);
-    if (member != NULL &&
+    if (member != nullptr &&
         rf_reconciler_should_log(reconciler, group->name, is_by_id ? "few points" : "no keys")) {
         rf_log(&reconciler->log, RF_LOG_WARN,
                "member_light id=%s group=%s placement=%s weight=%u text=\"%s\"",
@@ -134,7 +136,7 @@ static void log_low_weight(struct rf_reconciler *reconciler, const struct rf_gro
 static void log_omitted(struct rf_reconciler *reconciler, const struct rf_group *before,
                         const struct rf_group *group)
 {
-    const size_t old_count = before != NULL ? before->omitted_count : 0;
+    const size_t old_count = before != nullptr ? before->omitted_count : 0;
     if (group->omitted_count > old_count) {
         rf_counter_add(&reconciler->counters.members_refused, group->omitted_count - old_count);
     }
@@ -156,20 +158,20 @@ static void log_omitted(struct rf_reconciler *reconciler, const struct rf_group 
 void rf_reconciler_log_groups(struct rf_reconciler *reconciler, const struct rf_catalog_diff *diff)
 {
     const char *go_id = find_go_registry(diff->after);
-    const bool is_go_new = go_id != NULL && find_go_registry(diff->before) == NULL;
+    const bool is_go_new = go_id != nullptr && find_go_registry(diff->before) == nullptr;
     for (size_t i = 0; i < diff->groups_count; i++) {
         const struct rf_group_diff *group = &diff->groups[i];
-        if (group->after == NULL) {
+        if (group->after == nullptr) {
             continue;
         }
         log_placement_change(reconciler, group->before, group->after);
         log_low_weight(reconciler, group->before, group->after);
         log_omitted(reconciler, group->before, group->after);
-        if (go_id != NULL) {
+        if (go_id != nullptr) {
             log_go_mismatch(reconciler, group->after, go_id);
         }
     }
-    RF_TREE_EACH(struct rf_group, group, is_go_new ? diff->after->groups : NULL) {
+    RF_TREE_EACH(struct rf_group, group, is_go_new ? diff->after->groups : nullptr) {
         log_go_mismatch(reconciler, group, go_id);
     }
 }

@@ -30,14 +30,14 @@ static void touch(struct rf_imports *imports, struct group *group)
 
 void rf_imports_touch(struct rf_imports *imports, const char *group)
 {
-    if (group == NULL) {
+    if (group == nullptr) {
         RF_MAP_EACH(each, &imports->groups, struct group) {
             touch(imports, each);
         }
         return;
     }
-    struct group *found = rf_map_find(&imports->groups, group, NULL);
-    if (found != NULL) {
+    struct group *found = rf_map_find(&imports->groups, group, nullptr);
+    if (found != nullptr) {
         touch(imports, found);
     }
 }
@@ -64,7 +64,7 @@ static bool replace_all(const struct rf_imports_target *target, struct group *gr
     bool complete = true;
     struct rf_tree *before = rf_tree_retain(group->members);
     RF_TREE_EACH(struct rf_member, record, before) {
-        if (rf_tree_find(members, rf_slice_text(record->id), NULL) == NULL) {
+        if (rf_tree_find(members, rf_slice_text(record->id), nullptr) == nullptr) {
             complete &= withdraw(target, group, record->id);
         }
     }
@@ -78,8 +78,8 @@ static bool replace_all(const struct rf_imports_target *target, struct group *gr
 bool rf_imports_apply(struct rf_imports *imports, const struct rf_imports_target *target,
                       const struct rf_group_event *event, bool has_lost_event)
 {
-    struct group *group = rf_map_get(&imports->groups, sizeof(*group), event->name, NULL);
-    if (group == NULL) {
+    struct group *group = rf_map_get(&imports->groups, sizeof(*group), event->name, nullptr);
+    if (group == nullptr) {
         return false;
     }
     rf_list_set(&imports->changed, &group->in_changed, true);
@@ -89,8 +89,8 @@ bool rf_imports_apply(struct rf_imports *imports, const struct rf_imports_target
     bool complete = true;
     for (size_t i = 0; i < event->changed_count; i++) {
         const char *id = event->changed[i];
-        const struct rf_member *record = rf_tree_find(event->members, rf_slice_text(id), NULL);
-        complete &= record != NULL ? add(target, group, record) : withdraw(target, group, id);
+        const struct rf_member *record = rf_tree_find(event->members, rf_slice_text(id), nullptr);
+        complete &= record != nullptr ? add(target, group, record) : withdraw(target, group, id);
     }
     return complete;
 }
@@ -112,22 +112,23 @@ static bool count_other(void *context, const struct rf_member *member)
     }
     others->standing = MAX(others->standing, rf_standing_of(member, false));
     others->is_exclusive |= rf_member_handover_stage(member) == RF_STAGE_JOINED;
-    return rf_map_get(&others->addrs, sizeof(struct rf_map_key), member->addr, NULL) != NULL;
+    return rf_map_get(&others->addrs, sizeof(struct rf_map_key), member->addr, nullptr) != nullptr;
 }
 
 static bool is_duplicate(const struct rf_imports_target *target, const struct others *others,
                          const struct rf_member *record)
 {
     const struct rf_member *listed = rf_member_table_find(target->table, record->group, record->id);
-    return (record->addr != NULL && rf_map_find(&others->addrs, record->addr, NULL) != NULL) ||
-           (listed != NULL && listed->source != RF_MEMBER_ETCD_IMPORT &&
+    return (record->addr != nullptr &&
+            rf_map_find(&others->addrs, record->addr, nullptr) != nullptr) ||
+           (listed != nullptr && listed->source != RF_MEMBER_ETCD_IMPORT &&
             rf_member_state_is_running(listed->state));
 }
 
 static bool is_outranked(const struct rf_imports_target *target, const struct group *group,
                          const struct others *others)
 {
-    RF_TREE_EACH(struct rf_member, record, others->is_exclusive ? group->members : NULL) {
+    RF_TREE_EACH(struct rf_member, record, others->is_exclusive ? group->members : nullptr) {
         if (!is_duplicate(target, others, record) &&
             target->standing(target->context, record) > others->standing) {
             return false;
@@ -144,7 +145,7 @@ static bool share(const struct rf_imports_target *target, uint8_t source, struct
     struct others others = {};
     bool complete = rf_member_table_visit_running(target->table, name, count_other, &others);
     const bool leaves_out_all = is_outranked(target, group, &others);
-    RF_TREE_EACH(struct rf_member, record, complete ? group->members : NULL) {
+    RF_TREE_EACH(struct rf_member, record, complete ? group->members : nullptr) {
         const bool is_double = is_duplicate(target, &others, record);
         if (is_double || leaves_out_all) {
             complete &= target->leave_out(target->context, record, is_double);
@@ -182,7 +183,7 @@ static bool review(const struct rf_imports_target *target, uint8_t source, struc
 bool rf_imports_review(struct rf_imports *imports, const struct rf_imports_target *target)
 {
     struct group *group;
-    while ((group = RF_LIST_FIRST(&imports->changed, struct group, in_changed)) != NULL) {
+    while ((group = RF_LIST_FIRST(&imports->changed, struct group, in_changed)) != nullptr) {
         if (!review(target, imports->source, group)) {
             return false;
         }

@@ -64,7 +64,7 @@ static void log_default_placement(struct rf_reconciler *reconciler,
     const bool is_go = registry->is_go_registry;
     const char *theirs = is_go ? rf_placement_name(RF_PLACEMENT_CRC32) : announced;
     const char *ours = RF_PLACEMENT_SPEC_TEXT(reconciler->default_spec);
-    if (theirs != NULL && strcmp(theirs, ours) != 0 &&
+    if (theirs != nullptr && strcmp(theirs, ours) != 0 &&
         rf_reconciler_should_log(reconciler, registry->id, theirs)) {
         rf_log(&reconciler->log, RF_LOG_WARN,
                "placement_differs id=%s theirs=%s ours=%s text=\"clients get different owners for "
@@ -113,7 +113,7 @@ static void log_excess_weight(struct rf_reconciler *reconciler, const struct rf_
     const struct rf_weighted_member pair[] = {{.weight = member->weight},
                                               {.weight = member->weight - 1}};
     uint32_t points[2];
-    if (rf_placement_spec_count_points(spec, pair, 2, points, NULL) == 0 &&
+    if (rf_placement_spec_count_points(spec, pair, 2, points, nullptr) == 0 &&
         points[0] == points[1] && rf_reconciler_should_log(reconciler, member->id, "heavy")) {
         rf_log(&reconciler->log, RF_LOG_WARN,
                "member_capped id=%s weight=%u points=%u text=\"this is the maximum number of "
@@ -158,18 +158,18 @@ static void read_placement_tags(const struct rf_member *reported, const struct r
 {
     struct rf_member *member = &candidate->member;
     struct rf_error *err = candidate->ignored;
-    if (reported->placement != NULL &&
+    if (reported->placement != nullptr &&
         rf_placement_spec_parse(reported->placement, &candidate->spec, err) < 0) {
         err++;
     } else {
         member->placement = reported->placement;
     }
     member->hash_key = reported->hash_key;
-    if (member->hash_key != NULL && rf_member_check(member, err) < 0) {
-        member->hash_key = NULL;
+    if (member->hash_key != nullptr && rf_member_check(member, err) < 0) {
+        member->hash_key = nullptr;
         err++;
     }
-    if (notes->invalid_weight != NULL) {
+    if (notes->invalid_weight != nullptr) {
         (void)rf_error_set(err++, -EINVAL, "weight %s: allowed 1..%d; replicas=0 drains",
                            RF_QUOTED(notes->invalid_weight), RF_REPLICAS_MAX);
     }
@@ -191,9 +191,9 @@ static const char *clean_output(const struct rf_member *reported,
 {
     const bool has_failed =
         reported->reason == RF_REASON_EXPIRED || reported->reason == RF_REASON_CRASHED;
-    if ((!reported->is_unhealthy && !has_failed) || reported->output == NULL ||
+    if ((!reported->is_unhealthy && !has_failed) || reported->output == nullptr ||
         reported->output[0] == '\0') {
-        return NULL;
+        return nullptr;
     }
     const size_t size = strnlen(reported->output, RF_OUTPUT_SIZE_MAX);
     memcpy(buffer, reported->output, size);
@@ -227,11 +227,11 @@ static enum rf_member_reason reason_of(const struct rf_member *member, bool is_r
  * member's previous version, or NULL. */
 static void derive_reason(const struct rf_member *before, struct rf_member *member)
 {
-    const bool is_replacement = before != NULL && (member->reason == RF_REASON_REPLACED ||
-                                                   before->source != member->source ||
-                                                   strcmp(before->addr, member->addr) != 0);
+    const bool is_replacement = before != nullptr && (member->reason == RF_REASON_REPLACED ||
+                                                      before->source != member->source ||
+                                                      strcmp(before->addr, member->addr) != 0);
     const bool is_stated = member->state == RF_MEMBER_DRAINING && rf_reason_is_exit(member->reason);
-    if (before != NULL && !is_replacement && before->state == member->state &&
+    if (before != nullptr && !is_replacement && before->state == member->state &&
         before->is_unhealthy == member->is_unhealthy &&
         (!is_stated || before->reason == member->reason)) {
         member->reason = before->reason;
@@ -240,7 +240,7 @@ static void derive_reason(const struct rf_member *before, struct rf_member *memb
     }
     if (!is_stated) {
         member->reason = reason_of(member, is_replacement,
-                                   before != NULL && before->is_unhealthy &&
+                                   before != nullptr && before->is_unhealthy &&
                                        rf_member_state_is_running(before->state));
     }
     member->since_ms = rf_clock_wall_ns() / RF_MS;
@@ -254,8 +254,8 @@ static int convert(struct rf_reconciler *reconciler, const struct rf_member *rep
                    struct rf_error *err)
 {
     static const struct rf_tag_notes no_notes;
-    notes = notes != NULL ? notes : &no_notes;
-    if (reported->group == NULL) {
+    notes = notes != nullptr ? notes : &no_notes;
+    if (reported->group == nullptr) {
         return -ENOENT;
     }
     struct rf_member *member = &ret_candidate->member;
@@ -263,7 +263,7 @@ static int convert(struct rf_reconciler *reconciler, const struct rf_member *rep
     ret_candidate->reported = reported;
     /* Clear these fields, so that an invalid value in one of them does not make rf_member_check
      * refuse the whole member. read_placement_tags and store fill them in afterwards. */
-    member->placement = member->hash_key = member->output = NULL;
+    member->placement = member->hash_key = member->output = nullptr;
     ret_candidate->default_placement = notes->default_placement;
     ret_candidate->capped_weight = 0;
     cap_weight(ret_candidate, &member->weight);
@@ -274,7 +274,7 @@ static int convert(struct rf_reconciler *reconciler, const struct rf_member *rep
     if (rf_member_check(member, err) < 0) {
         return -EINVAL;
     }
-    if (notes->invalid_replicas != NULL) {
+    if (notes->invalid_replicas != nullptr) {
         return rf_error_set(err, -EINVAL, "member %s: replicas %s: expected a number from 0 to %d",
                             RF_QUOTED(member->id), RF_QUOTED(notes->invalid_replicas),
                             RF_REPLICAS_MAX);
@@ -286,7 +286,7 @@ static int convert(struct rf_reconciler *reconciler, const struct rf_member *rep
     member->failure = member->is_unhealthy ? member->failure : RF_FAILURE_ERROR;
     /* rf_reconciler_prepare_commit recomputes this before the member table is committed. */
     member->in_panic = member->is_unhealthy && rf_member_state_is_active(member->state) &&
-                       before != NULL && before->in_panic;
+                       before != nullptr && before->in_panic;
     if (member->since_ms == 0) {
         derive_reason(before, member);
     }
@@ -297,7 +297,7 @@ int rf_reconciler_admit(struct rf_reconciler *reconciler, const struct rf_member
                         struct rf_error *err)
 {
     struct candidate candidate;
-    int code = convert(reconciler, reported, NULL, &candidate, err);
+    int code = convert(reconciler, reported, nullptr, &candidate, err);
     if (code < 0) {
         return code == -ENOENT ? 0 : code;
     }
@@ -322,7 +322,7 @@ static int store(struct rf_reconciler *reconciler, uint8_t source,
     struct rf_member wanted = *member;
     wanted.output = clean_output(candidate->reported, output);
     const struct rf_member *record = rf_record_derive(candidate->reported, &wanted);
-    if (record == NULL) {
+    if (record == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for a member");
     }
     const int code = rf_member_table_put_record(reconciler->table, source, record, err);
@@ -352,12 +352,12 @@ static int rank_of(int source, enum rf_member_state state)
 
 static bool can_find(const struct rf_reconciler_source *state)
 {
-    return state->source != NULL && state->source->find != NULL;
+    return state->source != nullptr && state->source->find != nullptr;
 }
 
 static bool is_import(const struct rf_reconciler_source *state)
 {
-    return state->source != NULL && state->source->external == RF_MEMBER_ETCD_IMPORT;
+    return state->source != nullptr && state->source->external == RF_MEMBER_ETCD_IMPORT;
 }
 
 /* Looks in the sources other than `source` for a member with this group and id whose rank is lower
@@ -377,11 +377,11 @@ static bool hand_over(struct rf_reconciler *reconciler, uint8_t source, int rank
         }
         const struct rf_member *reported = state->source->find(state->source, group, id);
         struct candidate candidate;
-        if (reported == NULL || rank_of(other, reported->state) >= rank ||
-            convert(reconciler, reported, NULL, &candidate, NULL) < 0) {
+        if (reported == nullptr || rank_of(other, reported->state) >= rank ||
+            convert(reconciler, reported, nullptr, &candidate, nullptr) < 0) {
             continue;
         }
-        if (store(reconciler, other, &candidate, NULL) < 0) {
+        if (store(reconciler, other, &candidate, nullptr) < 0) {
             state->has_omissions = true;
         } else {
             rank = rank_of(other, reported->state);
@@ -395,7 +395,7 @@ static void remove_member(struct rf_reconciler *reconciler, uint8_t source,
                           const struct rf_member *reported)
 {
     const char *group = reported->group;
-    if (group == NULL) {
+    if (group == nullptr) {
         return;
     }
     rf_claims_forget(&reconciler->claims, source, group, reported->id);
@@ -427,7 +427,7 @@ static bool takes_precedence(struct rf_reconciler *reconciler, uint8_t source,
 static enum rf_member_source claim_of(const struct rf_reconciler *reconciler, uint8_t source)
 {
     const struct rf_source *interface = reconciler->sources[source].source;
-    return interface != NULL ? rf_claim_of(interface->external) : RF_CLAIM_NONE;
+    return interface != nullptr ? rf_claim_of(interface->external) : RF_CLAIM_NONE;
 }
 
 static void request_snapshot(void *context, enum rf_member_source external)
@@ -468,7 +468,7 @@ static bool displace(struct rf_reconciler *reconciler, uint8_t source,
 static bool put(struct rf_reconciler *reconciler, uint8_t source, const struct rf_member *reported,
                 const struct rf_tag_notes *notes)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     struct candidate candidate;
     int code = convert(reconciler, reported, notes, &candidate, &err);
     if (code == 0 &&
@@ -501,7 +501,7 @@ static bool put_all(struct rf_reconciler *reconciler, uint8_t source,
 {
     bool complete = true;
     for (size_t i = 0; i < event->count; i++) {
-        const struct rf_tag_notes *notes = event->notes != NULL ? &event->notes[i] : NULL;
+        const struct rf_tag_notes *notes = event->notes != nullptr ? &event->notes[i] : nullptr;
         complete = put(reconciler, source, event->members[i], notes) && complete;
     }
     return complete;
@@ -544,13 +544,13 @@ static bool change_owner(struct rf_reconciler *reconciler, const char *group,
     for (uint8_t i = 0; i < (uint8_t)RF_MEMBER_SOURCES_COUNT; i++) {
         if (claim_of(reconciler, i) == owner) {
             reconciler->sources[i].needs_snapshot |=
-                rf_claims_forget(&reconciler->claims, i, group, NULL);
+                rf_claims_forget(&reconciler->claims, i, group, nullptr);
         }
     }
     rf_member_table_mark(reconciler->table);
-    rf_member_table_sweep_group(reconciler->table, group, is_withdrawn ? NULL : on_takeover,
+    rf_member_table_sweep_group(reconciler->table, group, is_withdrawn ? nullptr : on_takeover,
                                 reconciler);
-    rf_member_table_set_origin(reconciler->table, group, (struct rf_group_origin){0});
+    rf_member_table_set_origin(reconciler->table, group, (struct rf_group_origin){});
     rf_imports_touch(&reconciler->imports, group);
     return true;
 }
@@ -560,7 +560,7 @@ static enum rf_standing standing_of(struct rf_reconciler *reconciler,
                                     const struct rf_tag_notes *notes)
 {
     struct candidate candidate;
-    if (convert(reconciler, reported, notes, &candidate, NULL) < 0) {
+    if (convert(reconciler, reported, notes, &candidate, nullptr) < 0) {
         return RF_STANDING_ABSENT;
     }
     return rf_standing_of(&candidate.member,
@@ -585,8 +585,8 @@ static bool take_groups(struct rf_reconciler *reconciler, const struct rf_source
     bool complete = true;
     for (size_t i = 0; i < event->count; i++) {
         const struct rf_member *member = event->members[i];
-        const struct rf_tag_notes *notes = event->notes != NULL ? &event->notes[i] : NULL;
-        if (member->group != NULL) {
+        const struct rf_tag_notes *notes = event->notes != nullptr ? &event->notes[i] : nullptr;
+        if (member->group != nullptr) {
             rf_imports_touch(&reconciler->imports, member->group);
             complete &= event->kind == RF_SOURCE_REMOVE || take_group(reconciler, member, notes);
         }
@@ -604,11 +604,11 @@ static bool claim_group(struct rf_reconciler *reconciler, uint8_t source,
     enum rf_standing standing = is_reserved ? RF_STANDING_HEALTHY : RF_STANDING_ABSENT;
     struct rf_tree_cursor cursor = rf_tree_select(group->members, rf_slice("", 0), 0);
     for (const struct rf_member *member;
-         standing != RF_STANDING_HEALTHY && (member = rf_tree_next(&cursor)) != NULL;) {
-        const enum rf_standing own = standing_of(reconciler, member, NULL);
+         standing != RF_STANDING_HEALTHY && (member = rf_tree_next(&cursor)) != nullptr;) {
+        const enum rf_standing own = standing_of(reconciler, member, nullptr);
         standing = MAX(standing, own);
     }
-    rf_claims_forget(&reconciler->claims, source, group->name, NULL);
+    rf_claims_forget(&reconciler->claims, source, group->name, nullptr);
     if (rf_claims_owner(&reconciler->claims, group->name) == external) {
         return standing != RF_STANDING_ABSENT ||
                change_owner(reconciler, group->name, RF_CLAIM_NONE, true);
@@ -629,9 +629,9 @@ static bool put_changes(struct rf_reconciler *reconciler, uint8_t source,
     bool complete = true;
     for (size_t i = 0; i < group->changed_count; i++) {
         const struct rf_member *record =
-            rf_tree_find(group->members, rf_slice_text(group->changed[i]), NULL);
-        if (record != NULL) {
-            complete &= put(reconciler, source, record, NULL);
+            rf_tree_find(group->members, rf_slice_text(group->changed[i]), nullptr);
+        if (record != nullptr) {
+            complete &= put(reconciler, source, record, nullptr);
         } else {
             (void)rf_member_table_remove(reconciler->table, group->name, group->changed[i]);
         }
@@ -651,11 +651,11 @@ static bool put_whole_group(struct rf_reconciler *reconciler, uint8_t source,
     bool complete = true;
     rf_member_table_mark(reconciler->table);
     RF_TREE_EACH(struct rf_member, record, group->members) {
-        complete &= put(reconciler, source, record, NULL);
+        complete &= put(reconciler, source, record, nullptr);
     }
     if (complete &&
         rf_claims_owner(&reconciler->claims, group->name) == claim_of(reconciler, source)) {
-        rf_member_table_sweep_group(reconciler->table, group->name, NULL, NULL);
+        rf_member_table_sweep_group(reconciler->table, group->name, nullptr, nullptr);
     }
     return complete;
 }
@@ -700,7 +700,7 @@ static bool put_import(void *context, const struct rf_member *record)
     struct rf_reconciler *reconciler = context;
     const uint8_t source = reconciler->imports.source;
     rf_claims_forget(&reconciler->claims, source, record->group, record->id);
-    return take_group(reconciler, record, NULL) && put(reconciler, source, record, NULL);
+    return take_group(reconciler, record, nullptr) && put(reconciler, source, record, nullptr);
 }
 
 static void remove_import(void *context, const struct rf_member *record)
@@ -717,7 +717,7 @@ static bool leave_out_import(void *context, const struct rf_member *record, bool
     remove_member(reconciler, source, record);
     struct candidate candidate;
     const struct rf_member *member = &candidate.member;
-    if (convert(reconciler, record, NULL, &candidate, NULL) < 0) {
+    if (convert(reconciler, record, nullptr, &candidate, nullptr) < 0) {
         return true;
     }
     if (!is_duplicate && !is_known) {
@@ -729,7 +729,7 @@ static bool leave_out_import(void *context, const struct rf_member *record, bool
 
 static enum rf_standing standing_of_import(void *context, const struct rf_member *record)
 {
-    return standing_of(context, record, NULL);
+    return standing_of(context, record, nullptr);
 }
 
 static struct rf_imports_target target_of(struct rf_reconciler *reconciler)
@@ -787,8 +787,8 @@ static bool apply_snapshot(struct rf_reconciler *reconciler, uint8_t source,
     if (claim_of(reconciler, source) != RF_CLAIM_NONE || is_import(state)) {
         return true;
     }
-    rf_imports_touch(&reconciler->imports, NULL);
-    rf_claims_forget(&reconciler->claims, source, NULL, NULL);
+    rf_imports_touch(&reconciler->imports, nullptr);
+    rf_claims_forget(&reconciler->claims, source, nullptr, nullptr);
     rf_member_table_mark(reconciler->table);
     bool complete = put_all(reconciler, source, event);
     /* The sweep removes the members that are not in the snapshot. After a failed allocation it is

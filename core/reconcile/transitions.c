@@ -34,21 +34,21 @@ struct rf_transitions {
 static bool make_room(struct rf_transitions *self)
 {
     struct rf_exits *exits = self->exits;
-    struct rf_group_exits *oldest = NULL;
+    struct rf_group_exits *oldest = nullptr;
     for (size_t i = 0; i < exits->count; i++) {
         struct rf_group_exits *entry = &exits->groups[i];
-        if ((oldest == NULL || entry->changed_ns < oldest->changed_ns) &&
-            (rf_catalog_group(self->catalog, entry->group, strlen(entry->group)) == NULL ||
+        if ((oldest == nullptr || entry->changed_ns < oldest->changed_ns) &&
+            (rf_catalog_group(self->catalog, entry->group, strlen(entry->group)) == nullptr ||
              !rf_catalog_has_metrics_for(self->catalog, entry->group))) {
             oldest = entry;
         }
     }
-    if (oldest != NULL) {
+    if (oldest != nullptr) {
         exits->count--;
         memmove(oldest, oldest + 1,
                 (size_t)(&exits->groups[exits->count] - oldest) * sizeof(*oldest));
     }
-    return oldest != NULL;
+    return oldest != nullptr;
 }
 
 /* Finds or adds the group's counters of members that went out of service, and marks the counters as
@@ -57,18 +57,18 @@ static bool make_room(struct rf_transitions *self)
 static struct rf_group_exits *edit(struct rf_transitions *self, const char *group)
 {
     struct rf_exits *exits = self->exits;
-    const bool is_new = rf_exits_find(exits, group) == NULL;
+    const bool is_new = rf_exits_find(exits, group) == nullptr;
     self->is_changed = true;
     if (is_new &&
         (strcmp(group, RF_OTHER_GROUPS) == 0 || !rf_catalog_has_metrics_for(self->catalog, group) ||
          (exits->count == RF_METRICS_GROUPS_MAX && !make_room(self)))) {
-        return NULL;
+        return nullptr;
     }
     const size_t at = rf_exits_position(exits, group);
     struct rf_group_exits *entry = &exits->groups[at];
     if (is_new) {
         memmove(entry + 1, entry, (exits->count++ - at) * sizeof(*entry));
-        *entry = (struct rf_group_exits){0};
+        *entry = (struct rf_group_exits){};
         (void)snprintf(entry->group, sizeof(entry->group), "%s", group); /* never truncates */
     }
     entry->changed_ns = self->now_ns;
@@ -78,7 +78,7 @@ static struct rf_group_exits *edit(struct rf_transitions *self, const char *grou
 static void count_exit(struct rf_transitions *self, const struct rf_member *member)
 {
     struct rf_group_exits *entry = edit(self, member->group);
-    (entry != NULL ? entry->counts : self->exits->others)[member->reason]++;
+    (entry != nullptr ? entry->counts : self->exits->others)[member->reason]++;
 }
 
 /* ---- logging ---- */
@@ -92,8 +92,8 @@ static void log_member(struct rf_transitions *self, struct rf_log_limit *limit, 
     }
     rf_log(&self->log, level, "member_%s id=%s group=%s addr=%s%s%s%s", event,
            RF_QUOTED(member->id), RF_QUOTED(member->group), RF_QUOTED(member->addr),
-           member->output == NULL ? "" : " output=",
-           member->output == NULL ? "" : RF_QUOTED(member->output), limit->suffix);
+           member->output == nullptr ? "" : " output=",
+           member->output == nullptr ? "" : RF_QUOTED(member->output), limit->suffix);
 }
 
 static void log_moves(struct rf_transitions *self, const struct rf_group_diff *group)
@@ -101,7 +101,7 @@ static void log_moves(struct rf_transitions *self, const struct rf_group_diff *g
     double mean = RF_LOAD_UNKNOWN;
     for (size_t i = 0; i < group->members_count; i++) {
         const struct rf_member_diff *member = &group->members[i];
-        if (member->after != NULL && rf_load_is_move(member->before, member->after) &&
+        if (member->after != nullptr && rf_load_is_move(member->before, member->after) &&
             rf_log_admit(&self->moves, self->now_ns, RF_TRANSITION_LINES_MAX, 60)) {
             char text[RF_LOAD_MOVE_TEXT_SIZE];
             rf_log(&self->log, RF_LOG_INFO, "member_rebalanced id=%s group=%s text=\"%s\"%s",
@@ -133,7 +133,7 @@ static bool fails_check(const struct rf_member *member)
 static void record_member(struct rf_transitions *self, const struct rf_member *before,
                           const struct rf_member *after)
 {
-    const bool was_running = before != NULL && rf_member_state_is_running(before->state);
+    const bool was_running = before != nullptr && rf_member_state_is_running(before->state);
     /* Only a lease has an instance. Its `since_ms` travels with it, so a lease that was restored
      * from disk, a peer or etcd is older than this process. */
     if (rf_member_state_is_running(after->state) &&
@@ -158,7 +158,7 @@ static void record_member(struct rf_transitions *self, const struct rf_member *b
 /* Whether the group is missing, or lists only members that have left. */
 static bool is_vacant(const struct rf_group *group)
 {
-    return group == NULL || group->members_count == group->state_counts[RF_MEMBER_LEFT];
+    return group == nullptr || group->members_count == group->state_counts[RF_MEMBER_LEFT];
 }
 
 /* Whether a member that has gone may have failed. `member` is its last version in a catalog. */
@@ -192,9 +192,10 @@ static bool is_loss(const struct rf_group_diff *group)
     uint64_t stopped_ms = 0;
     RF_GROUP_EACH(before, group->before) {
         const struct rf_member *after =
-            group->after != NULL ? rf_group_member(group->after, rf_slice_text(before->id)) : NULL;
+            group->after != nullptr ? rf_group_member(group->after, rf_slice_text(before->id))
+                                    : nullptr;
         const struct rf_member *last =
-            after != NULL && after->source == before->source ? after : before;
+            after != nullptr && after->source == before->source ? after : before;
         const uint64_t gone_ms =
             rf_member_state_is_running(last->state) ? UINT64_MAX : last->since_ms;
         if (may_have_failed(last)) {
@@ -210,19 +211,19 @@ static bool is_loss(const struct rf_group_diff *group)
 /* Maintains `is_lost`, by which a vacant group is still reported as down. */
 static void record_loss(struct rf_transitions *self, const struct rf_group_diff *group)
 {
-    const char *name = (group->after != NULL ? group->after : group->before)->name;
+    const char *name = (group->after != nullptr ? group->after : group->before)->name;
     const struct rf_group_exits *known = rf_exits_find(self->exits, name);
-    const bool was_lost = known != NULL && known->is_lost;
+    const bool was_lost = known != nullptr && known->is_lost;
     if (!is_vacant(group->after)) {
         if (was_lost) {
             edit(self, name)->is_lost = false;
         }
     } else if (!is_vacant(group->before) && is_loss(group)) {
         struct rf_group_exits *entry = edit(self, name);
-        if (entry != NULL) {
+        if (entry != nullptr) {
             entry->is_lost = true;
         }
-    } else if (group->after == NULL && known != NULL && !was_lost) {
+    } else if (group->after == nullptr && known != nullptr && !was_lost) {
         (void)edit(self, name); /* its counts are exported for RF_EXITS_KEPT_S from now */
     }
 }
@@ -231,13 +232,13 @@ static void record_loss(struct rf_transitions *self, const struct rf_group_diff 
 
 static void record_group(struct rf_transitions *self, const struct rf_group_diff *group)
 {
-    RF_ASSERT(group->before != NULL || group->after != NULL);
+    RF_ASSERT(group->before != nullptr || group->after != nullptr);
     record_loss(self, group);
-    if (group->after == NULL) {
+    if (group->after == nullptr) {
         return;
     }
     for (size_t i = 0; i < group->members_count; i++) {
-        if (group->members[i].after != NULL) {
+        if (group->members[i].after != nullptr) {
             record_member(self, group->members[i].before, group->members[i].after);
         }
     }
@@ -252,8 +253,8 @@ struct rf_exits *rf_transitions_record(struct rf_transitions *transitions,
     for (size_t i = 0; i < diff->groups_count; i++) {
         record_group(transitions, &diff->groups[i]);
     }
-    struct rf_exits *copy = transitions->is_changed ? rf_exits_copy(transitions->exits) : NULL;
-    if (copy != NULL) {
+    struct rf_exits *copy = transitions->is_changed ? rf_exits_copy(transitions->exits) : nullptr;
+    if (copy != nullptr) {
         rf_exits_release(transitions->copy);
         transitions->copy = copy;
         transitions->is_changed = false;
@@ -273,7 +274,7 @@ struct rf_transitions *rf_transitions_new(const struct rf_log *log)
 
 void rf_transitions_free(struct rf_transitions *transitions)
 {
-    if (transitions != NULL) {
+    if (transitions != nullptr) {
         rf_exits_release(transitions->copy);
         free(transitions->exits);
         free(transitions);

@@ -49,7 +49,7 @@ static bool grow_pairs(struct pairs *pairs)
                                                             : 2 * pairs->capacity,
                            .count = pairs->count};
     larger.moves = calloc(larger.capacity, sizeof(larger.moves[0]));
-    if (larger.moves == NULL) {
+    if (larger.moves == nullptr) {
         return false;
     }
     for (size_t i = 0; i < pairs->capacity; i++) {
@@ -115,12 +115,12 @@ static uint16_t *sort_slots(const struct rf_ring *ring)
 {
     uint16_t *slots = malloc(ring->members_count * sizeof(slots[0]));
     size_t count = 0;
-    for (size_t slot = 0; slots != NULL && slot < ring->slots_count; slot++) {
-        if (rf_ring_member(ring, (uint16_t)slot) != NULL) {
+    for (size_t slot = 0; slots != nullptr && slot < ring->slots_count; slot++) {
+        if (rf_ring_member(ring, (uint16_t)slot) != nullptr) {
             slots[count++] = (uint16_t)slot;
         }
     }
-    if (slots != NULL) {
+    if (slots != nullptr) {
         qsort_r(slots, count, sizeof(slots[0]), compare_slots, (void *)ring);
     }
     return slots;
@@ -132,7 +132,7 @@ static bool map_slots(const struct rf_ring *before, const struct rf_ring *after,
 {
     uint16_t *old_slots = sort_slots(before);
     uint16_t *new_slots = sort_slots(after);
-    bool has_memory = old_slots != NULL && new_slots != NULL;
+    bool has_memory = old_slots != nullptr && new_slots != nullptr;
     size_t old_at = 0;
     for (size_t i = 0; has_memory && i < after->members_count; i++) {
         const char *id = rf_ring_member(after, new_slots[i])->id;
@@ -189,14 +189,14 @@ static void load_sector(struct walk *walk, uint64_t sector)
     for (size_t i = 0; i < count; i++) {
         walk->points[--ends[rf_ring_part_of(found[i].hash * RF_V2_SECTORS, count)]] = found[i];
     }
-    const int code = rf_ring_points_sort(ring, walk->points, count, NULL);
+    const int code = rf_ring_points_sort(ring, walk->points, count, nullptr);
     RF_ASSERT(code == 0 || code == -EEXIST); /* the points are sorted in both cases */
 }
 
 /* Reads the point at walk->at. */
 static void read_point(struct walk *walk)
 {
-    if (walk->points == NULL) {
+    if (walk->points == nullptr) {
         walk->last = rf_ring_cursor_hash(walk->ring, walk->at);
         walk->slot = rf_ring_cursor_slot(walk->ring, walk->at);
     } else {
@@ -213,14 +213,14 @@ static void read_point(struct walk *walk)
 static bool walk_begin(struct walk *walk, const struct rf_ring *ring)
 {
     *walk = (struct walk){.ring = ring, .last = UINT64_MAX, .slot = RF_RING_NO_SLOT};
-    if (ring == NULL) {
+    if (ring == nullptr) {
         return true;
     }
-    if (ring->block != NULL) {
+    if (ring->block != nullptr) {
         walk->at = rf_ring_cursor_find(ring, 0);
     } else {
         walk->points = calloc(ring->layers.count, 2 * sizeof(walk->points[0]) + sizeof(uint32_t));
-        if (walk->points == NULL) {
+        if (walk->points == nullptr) {
             return false;
         }
         load_sector(walk, 0);
@@ -233,8 +233,9 @@ static bool walk_begin(struct walk *walk, const struct rf_ring *ring)
 static void pass(struct walk *walk, uint64_t position)
 {
     while (walk->left > 0 && walk->last == position) {
-        walk->at = walk->points == NULL ? rf_ring_cursor_next(walk->ring, walk->at)
-                                        : (struct rf_ring_cursor){walk->at.line, walk->at.at + 1};
+        walk->at = walk->points == nullptr
+                       ? rf_ring_cursor_next(walk->ring, walk->at)
+                       : (struct rf_ring_cursor){walk->at.line, walk->at.at + 1};
         walk->left--;
         read_point(walk);
     }
@@ -243,7 +244,7 @@ static void pass(struct walk *walk, uint64_t position)
 /* The first point at or after `hash`, wrapping. */
 static struct rf_ring_point point_at(const struct rf_ring *ring, uint64_t hash)
 {
-    if (ring->block == NULL) {
+    if (ring->block == nullptr) {
         return rf_ring_scan_next(ring, hash);
     }
     const struct rf_ring_cursor at = rf_ring_cursor_find(ring, hash);
@@ -258,10 +259,10 @@ static struct rf_ring_point point_at(const struct rf_ring *ring, uint64_t hash)
 static void cut_at_pin(const struct rf_ring *ring, uint64_t first, uint64_t *last, uint16_t *owner)
 {
     const struct rf_ring_point *pin = rf_ring_next_pin(ring, first);
-    if (pin != NULL && pin->hash == first) {
+    if (pin != nullptr && pin->hash == first) {
         *last = first;
         *owner = pin->slot;
-    } else if (pin != NULL && pin->hash <= *last) {
+    } else if (pin != nullptr && pin->hash <= *last) {
         *last = pin->hash - 1;
     }
 }
@@ -270,8 +271,8 @@ static void cut_at_pin(const struct rf_ring *ring, uint64_t first, uint64_t *las
 static bool find_moves(const struct rf_ring *before, const struct rf_ring *after,
                        const uint16_t *same, struct pairs *pairs)
 {
-    struct walk old_walk = {0};
-    struct walk new_walk = {0};
+    struct walk old_walk = {};
+    struct walk new_walk = {};
     bool is_ok = walk_begin(&old_walk, before) && walk_begin(&new_walk, after);
     for (unsigned __int128 first = 0; is_ok && first < RF_RING_POSITIONS;) {
         uint64_t last = old_walk.last < new_walk.last ? old_walk.last : new_walk.last;
@@ -280,7 +281,7 @@ static bool find_moves(const struct rf_ring *before, const struct rf_ring *after
         cut_at_pin(before, (uint64_t)first, &last, &from);
         cut_at_pin(after, (uint64_t)first, &last, &to);
         const unsigned __int128 size = last - first + 1;
-        is_ok = from == (same != NULL ? same[to] : to) || add_to_pair(pairs, from, to, size);
+        is_ok = from == (same != nullptr ? same[to] : to) || add_to_pair(pairs, from, to, size);
         pass(&old_walk, last);
         pass(&new_walk, last);
         first += size;
@@ -294,12 +295,12 @@ static bool find_moves(const struct rf_ring *before, const struct rf_ring *after
 
 int rf_ring_add_shares(struct rf_ring *ring, struct rf_error *err)
 {
-    if (ring == NULL || ring->shares != NULL) {
+    if (ring == nullptr || ring->shares != nullptr) {
         return 0;
     }
     struct walk walk;
     uint64_t *shares = calloc(ring->slots_count, sizeof(shares[0]));
-    if (shares == NULL || !walk_begin(&walk, ring)) {
+    if (shares == nullptr || !walk_begin(&walk, ring)) {
         free(shares);
         return rf_ring_fail(ring->points_count, err);
     }
@@ -316,7 +317,7 @@ unsigned __int128 rf_ring_share(const struct rf_ring *ring, uint16_t slot)
 {
     RF_ASSERT(slot < ring->slots_count);
     /* The owner of position 0 owns at least one position, so its share of 0 means 2^64. */
-    const bool has_all = ring->shares[slot] == 0 && rf_ring_member(ring, slot) != NULL &&
+    const bool has_all = ring->shares[slot] == 0 && rf_ring_member(ring, slot) != nullptr &&
                          slot == point_at(ring, 0).slot;
     return has_all ? RF_RING_POSITIONS : ring->shares[slot];
 }
@@ -324,13 +325,13 @@ unsigned __int128 rf_ring_share(const struct rf_ring *ring, uint16_t slot)
 int rf_ring_diff(const struct rf_ring *before, const struct rf_ring *after,
                  struct rf_ring_move **ret_moves, size_t *ret_moves_count, struct rf_error *err)
 {
-    RF_ASSERT(before == NULL || after == NULL || before->placement == after->placement);
-    struct pairs pairs = {0};
-    uint16_t *same = NULL;
+    RF_ASSERT(before == nullptr || after == nullptr || before->placement == after->placement);
+    struct pairs pairs = {};
+    uint16_t *same = nullptr;
     bool has_memory = true;
-    if (before != NULL && after != NULL) {
+    if (before != nullptr && after != nullptr) {
         same = malloc(after->slots_count * sizeof(same[0]));
-        has_memory = same != NULL && map_slots(before, after, same);
+        has_memory = same != nullptr && map_slots(before, after, same);
     }
     has_memory = has_memory && find_moves(before, after, same, &pairs);
     free(same);
@@ -357,7 +358,7 @@ struct loss {
 static bool report_lost(const struct loss *loss, uint64_t first, uint64_t last)
 {
     const struct rf_ring *after = loss->after;
-    if (after == NULL) {
+    if (after == nullptr) {
         return loss->report(loss->user, first, last, RF_RING_NO_SLOT);
     }
     const char *id = rf_ring_member(loss->before, loss->slot)->id;
@@ -382,7 +383,7 @@ static bool report_lost(const struct loss *loss, uint64_t first, uint64_t last)
 static bool visit_pins(struct loss *loss, uint64_t last)
 {
     const struct rf_ring_pins *pins = loss->before->pins;
-    while (pins != NULL && loss->pins_count < pins->count &&
+    while (pins != nullptr && loss->pins_count < pins->count &&
            pins->list[loss->pins_count].hash <= last) {
         const struct rf_ring_point pin = pins->list[loss->pins_count++];
         if (pin.slot == loss->slot && !report_lost(loss, pin.hash, pin.hash)) {
@@ -414,8 +415,8 @@ static bool visit_arcs_by_scans(struct loss *loss)
 {
     const struct rf_ring *before = loss->before;
     const size_t count = rf_ring_points_sum(before, &loss->slot, 1);
-    struct rf_ring_point *points = NULL;
-    bool is_ok = rf_ring_points_make(before, &loss->slot, 1, &points, NULL) == 0;
+    struct rf_ring_point *points = nullptr;
+    bool is_ok = rf_ring_points_make(before, &loss->slot, 1, &points, nullptr) == 0;
     uint64_t wraps_after = UINT64_MAX; /* the last point, if the member has the first */
     for (size_t i = 0; is_ok && i < count; i++) {
         const uint64_t last = points[i].hash;
@@ -454,10 +455,10 @@ static bool visit_arcs_in_table(struct loss *loss)
 bool rf_ring_each_lost(const struct rf_ring *before, uint16_t slot, const struct rf_ring *after,
                        rf_ring_arc_fn *report, void *user)
 {
-    RF_ASSERT(after == NULL || before->placement == after->placement);
+    RF_ASSERT(after == nullptr || before->placement == after->placement);
     struct loss loss = {
         .before = before, .after = after, .slot = slot, .report = report, .user = user};
-    if (before->block == NULL) {
+    if (before->block == nullptr) {
         return visit_arcs_by_scans(&loss) && visit_pins(&loss, UINT64_MAX);
     }
     return visit_arcs_in_table(&loss) && visit_pins(&loss, UINT64_MAX);

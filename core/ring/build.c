@@ -79,7 +79,7 @@ typedef void visitor(struct rf_ring_builder *build, uint16_t slot, const uint64_
 static bool visit_points(struct rf_ring_builder *build, visitor *visit)
 {
     const struct rf_ring *ring = build->ring;
-    if (build->moved != NULL) {
+    if (build->moved != nullptr) {
         for (; build->at < ring->points_count; build->at++) {
             visit(build, build->moved[build->at].slot, &build->moved[build->at].hash, 1);
         }
@@ -88,7 +88,7 @@ static bool visit_points(struct rf_ring_builder *build, visitor *visit)
     for (; build->at < ring->slots_count && may_continue(build); build->at++) {
         const uint16_t slot = (uint16_t)build->at;
         const struct rf_ring_member *member = rf_ring_member(ring, slot);
-        if (member != NULL) {
+        if (member != nullptr) {
             rf_placement_points(ring->placement, rf_ring_member_hash_key(member), 0,
                                 member->replicas, build->hashes);
             build->disabled = rf_slice_text(member->disabled_points);
@@ -139,18 +139,18 @@ static int build_init(struct rf_ring_builder *build, struct rf_ring *ring, struc
     uint32_t replicas_max = 1;
     for (size_t slot = 0; slot < ring->slots_count; slot++) {
         const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
-        if (member != NULL && member->replicas > replicas_max) {
+        if (member != nullptr && member->replicas > replicas_max) {
             replicas_max = member->replicas;
         }
     }
     build->starts = calloc(build->lines_count + 1 + build->sectors_count, sizeof(uint32_t));
     build->hashes = malloc(replicas_max * sizeof(build->hashes[0]));
-    if (build->starts == NULL || build->hashes == NULL) {
+    if (build->starts == nullptr || build->hashes == nullptr) {
         return rf_ring_fail(ring->points_count, err);
     }
     build->nexts = &build->starts[build->lines_count + 1];
     if (rf_ring_takes_nearest(ring->placement)) {
-        const int code = rf_ring_points_make(ring, NULL, ring->slots_count, &build->moved, err);
+        const int code = rf_ring_points_make(ring, nullptr, ring->slots_count, &build->moved, err);
         if (code < 0) {
             return code;
         }
@@ -186,13 +186,13 @@ static bool allocate_lines(struct rf_ring_builder *build)
         build->nexts[k / SECTOR_LINES] = starts[k];
     }
     build->points = calloc(2 * count_max, sizeof(build->points[0]));
-    if (build->points == NULL ||
+    if (build->points == nullptr ||
         !rf_ring_add_block(build->ring, build->lines_count, overflow_count)) {
         return false;
     }
-    build->own_records = fits_in_lines ? NULL : malloc(records_size);
+    build->own_records = fits_in_lines ? nullptr : malloc(records_size);
     build->records = fits_in_lines ? (void *)build->ring->lines : build->own_records;
-    return build->records != NULL;
+    return build->records != nullptr;
 }
 
 /* The points of one member go to all sectors, so the first would cause all huge page faults. */
@@ -225,7 +225,7 @@ __attribute__((flatten)) static void read_sector(const struct rf_ring_builder *b
     const size_t count = build->starts[end] - build->starts[first];
     struct rf_ring_point *points = build->points;
     struct rf_ring_point *by_digit = &points[count];
-    uint32_t digit_ends[1 << RADIX_BITS] = {0};
+    uint32_t digit_ends[1 << RADIX_BITS] = {};
     uint32_t line_nexts[SECTOR_LINES];
     for (size_t i = 0; i < count; i++) {
         const struct record record = records[i];
@@ -314,7 +314,7 @@ int rf_ring_builder_step(struct rf_ring_builder *build, size_t points_count,
     }
     RF_DEBUG_CHECK(rf_ring_check(build->ring));
     *ret_ring = build->ring;
-    build->ring = NULL;
+    build->ring = nullptr;
     return 0;
 }
 
@@ -323,11 +323,11 @@ int rf_ring_builder_new(const struct rf_ring *ring, struct rf_ring_builder **ret
 {
     RF_ASSERT(ring->placement == RF_PLACEMENT_V2 && !rf_ring_has_shares(ring));
     struct rf_ring_builder *build = calloc(1, sizeof(*build));
-    if (build == NULL) {
+    if (build == nullptr) {
         return rf_ring_fail(ring->points_count, err);
     }
-    struct rf_ring *copy = NULL;
-    int code = rf_ring_new(ring, &(struct rf_ring_change){0}, &copy, err);
+    struct rf_ring *copy = nullptr;
+    int code = rf_ring_new(ring, &(struct rf_ring_change){}, &copy, err);
     if (code >= 0) {
         code = build_init(build, copy, err);
     }
@@ -341,7 +341,7 @@ int rf_ring_builder_new(const struct rf_ring *ring, struct rf_ring_builder **ret
 
 void rf_ring_builder_free(struct rf_ring_builder *build)
 {
-    if (build != NULL) {
+    if (build != nullptr) {
         build_fini(build);
         free(build);
     }
@@ -352,7 +352,7 @@ int rf_ring_build(enum rf_placement placement, const struct rf_ring_member *memb
 {
     const struct rf_ring empty = {.placement = placement, .form = rf_ring_form_best()};
     const struct rf_ring_change change = {.added = members, .added_count = members_count};
-    struct rf_ring *ring = NULL;
+    struct rf_ring *ring = nullptr;
     int code = rf_ring_new(&empty, &change, &ring, err);
     if (code < 0) {
         return code;

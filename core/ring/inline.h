@@ -47,13 +47,13 @@ static inline uint64_t rf_placement_spec_hash_short(const struct rf_placement_sp
 /* rf_ring_has_table, for a ring that is not NULL. */
 static inline bool rf_ring_has_table_inline(const struct rf_ring *ring)
 {
-    return ring->block != NULL;
+    return ring->block != nullptr;
 }
 
 /* The mean cost of rf_ring_owner, in units of about 5 ns. */
 static inline size_t rf_ring_owner_work(const struct rf_ring *ring)
 {
-    return ring->block != NULL ? 2 : ring->scan_work;
+    return ring->block != nullptr ? 2 : ring->scan_work;
 }
 
 /* Prefetches the layers that a scan reads. In long arrays, the CPU's own prefetcher takes over. */
@@ -106,7 +106,7 @@ static inline uint16_t rf_ring_owner_inline(const struct rf_ring *ring, uint64_t
 /* rf_ring_owner, for a ring that probably has no table. */
 static inline uint16_t rf_ring_owner_scanning(const struct rf_ring *ring, uint64_t hash)
 {
-    return ring->block == NULL && !rf_ring_may_be_pinned(ring, hash)
+    return ring->block == nullptr && !rf_ring_may_be_pinned(ring, hash)
                ? rf_ring_scan_owner(ring, &ring->layers, hash)
                : rf_ring_owner_inline(ring, hash);
 }

@@ -32,8 +32,8 @@ size_t rf_ring_slots_count(const struct rf_ring *ring)
 
 size_t rf_ring_size(const struct rf_ring *ring)
 {
-    return ring->size + (ring->block != NULL ? ring->block->size : 0) +
-           (ring->overlay != NULL ? ring->overlay->size : 0);
+    return ring->size + (ring->block != nullptr ? ring->block->size : 0) +
+           (ring->overlay != nullptr ? ring->overlay->size : 0);
 }
 
 uint64_t rf_ring_serial(const struct rf_ring *ring)
@@ -43,12 +43,12 @@ uint64_t rf_ring_serial(const struct rf_ring *ring)
 
 bool rf_ring_has_table(const struct rf_ring *ring)
 {
-    return ring != NULL && ring->block != NULL;
+    return ring != nullptr && ring->block != nullptr;
 }
 
 bool rf_ring_has_shares(const struct rf_ring *ring)
 {
-    return ring != NULL && ring->shares != NULL;
+    return ring != nullptr && ring->shares != nullptr;
 }
 
 /* ---- invariants ---- */
@@ -101,7 +101,7 @@ static void check_line(const struct rf_ring *ring, uint64_t k, struct rf_ring_po
         const struct rf_ring_point point = {.hash = rf_ring_cursor_hash(ring, cursor),
                                             .slot = rf_ring_cursor_slot(ring, cursor)};
         uint16_t residue;
-        RF_ASSERT(rf_ring_member(ring, point.slot) != NULL);
+        RF_ASSERT(rf_ring_member(ring, point.slot) != nullptr);
         RF_ASSERT(rf_ring_line_of(ring, point.hash, &residue) == k);
         RF_ASSERT(i == 0 || rf_ring_point_compare(ring, last, &point) <= 0);
         RF_ASSERT(i < RF_RING_LINE_POINTS
@@ -120,24 +120,24 @@ static void check_line(const struct rf_ring *ring, uint64_t k, struct rf_ring_po
 
 void rf_ring_check(const struct rf_ring *ring)
 {
-    RF_ASSERT(rf_ring_points_sum(ring, NULL, ring->slots_count) == ring->points_count);
-    if (ring->block == NULL) {
+    RF_ASSERT(rf_ring_points_sum(ring, nullptr, ring->slots_count) == ring->points_count);
+    if (ring->block == nullptr) {
         RF_ASSERT(ring->placement == RF_PLACEMENT_V2 && ring->layers.count <= RF_RING_LAYERS_MAX);
         return;
     }
     RF_ASSERT((uintptr_t)ring->lines % RF_RING_LINE_SIZE == 0);
     RF_ASSERT(ring->lines_count >= 1 && ring->points_count >= 1);
     RF_ASSERT(ring->points_count <= RF_RING_POINTS_MAX && ring->slots_count <= RF_RING_SLOTS_MAX);
-    struct sums of_lines = {0};
-    struct rf_ring_point last = {0};
+    struct sums of_lines = {};
+    struct rf_ring_point last = {};
     for (uint64_t k = 0; k < ring->lines_count; k++) {
         check_line(ring, k, &last, &of_lines);
     }
     of_lines.shares -= last.hash * factor_of(rf_ring_line_first(ring, 0)); /* the first arc wraps */
-    struct sums of_members = {0};
+    struct sums of_members = {};
     size_t members_count = 0;
     for (size_t slot = 0; slot < ring->slots_count; slot++) {
-        if (rf_ring_member(ring, (uint16_t)slot) != NULL) {
+        if (rf_ring_member(ring, (uint16_t)slot) != nullptr) {
             check_member(ring, slot, &of_members);
             members_count++;
         } else {

@@ -62,8 +62,8 @@ size_t rf_ring_line_read(const struct rf_ring *ring, uint64_t k, struct rf_ring_
 static inline bool make_writable(struct rf_ring *ring, uint64_t k)
 {
     struct rf_ring_overlay *overlay = ring->overlay;
-    uint32_t *bucket = overlay == NULL ? NULL : rf_ring_overlay_bucket(overlay, k);
-    if (bucket == NULL || *bucket != 0) {
+    uint32_t *bucket = overlay == nullptr ? nullptr : rf_ring_overlay_bucket(overlay, k);
+    if (bucket == nullptr || *bucket != 0) {
         return true;
     }
     if (overlay->count == overlay->capacity) {
@@ -201,7 +201,7 @@ __attribute__((flatten)) uint16_t rf_ring_owner_exact(const struct rf_ring *ring
     if (rf_ring_may_be_pinned(ring, hash) && rf_ring_find_pin(ring, hash, &pinned)) {
         return pinned;
     }
-    if (ring->block == NULL) {
+    if (ring->block == nullptr) {
         return rf_ring_scan_owner(ring, &ring->layers, hash);
     }
     uint16_t residue;

@@ -28,7 +28,7 @@ struct rf_ring_row {
 static inline struct rf_ring_row rf_ring_row(const struct rf_ring *ring, uint64_t k)
 {
     struct rf_ring_overlay *overlay = ring->overlay;
-    const uint32_t found = RF_LIKELY(overlay == NULL) ? 0 : *rf_ring_overlay_bucket(overlay, k);
+    const uint32_t found = RF_LIKELY(overlay == nullptr) ? 0 : *rf_ring_overlay_bucket(overlay, k);
     return found == 0 ? (struct rf_ring_row){&ring->lines[k], &ring->cold[k]}
                       : (struct rf_ring_row){&overlay->lines[found - 1], &overlay->cold[found - 1]};
 }

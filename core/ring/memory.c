@@ -55,7 +55,7 @@ static void init_layers(struct rf_ring_layers *layers, void *arrays, size_t poin
     layers->has_gaps = points_count != (size_t)layers->count * RF_V2_SECTORS;
     layers->needs_tags = true;
     for (size_t at = layers->count; at < rf_ring_layers_stride(layers); at++) {
-        set_layer(layers, at, (struct rf_v2_words){0}, 0);
+        set_layer(layers, at, (struct rf_v2_words){}, 0);
     }
 }
 
@@ -150,8 +150,8 @@ static struct rf_ring_page *page_new(enum rf_placement placement,
     }
     size += masks_count * sizeof(struct rf_ring_mask);
     struct rf_ring_page *page = calloc(1, size);
-    if (page == NULL) {
-        return NULL;
+    if (page == nullptr) {
+        return nullptr;
     }
     *page = (struct rf_ring_page){.refs = 1,
                                   .size = (uint32_t)size,
@@ -162,7 +162,7 @@ static struct rf_ring_page *page_new(enum rf_placement placement,
     for (size_t i = 0; i < count; i++) {
         struct rf_ring_slot *slot = &page->slots[i];
         *slot = (struct rf_ring_slot){.member.replicas = members[i].replicas};
-        if (members[i].id != NULL) {
+        if (members[i].id != nullptr) {
             slot->member.id = rf_text_put(&texts, members[i].id);
             slot->member.hash_key = rf_text_put(&texts, members[i].hash_key);
             slot->member.disabled_points = rf_text_put(&texts, members[i].disabled_points);
@@ -180,10 +180,10 @@ const struct rf_ring_member *rf_ring_member(const struct rf_ring *ring, uint16_t
 {
     if (slot >= ring->slots_count ||
         slot % RF_RING_PAGE_SLOTS >= ring->pages[slot / RF_RING_PAGE_SLOTS]->slots_count) {
-        return NULL;
+        return nullptr;
     }
     const struct rf_ring_member *member = &rf_ring_slot(ring, slot)->member;
-    return member->id != NULL ? member : NULL;
+    return member->id != nullptr ? member : nullptr;
 }
 
 /* The state of rf_ring_new. */
@@ -201,24 +201,24 @@ struct plan {
 static struct rf_ring_page *next_page(struct plan *plan, struct rf_ring_page *old, size_t number)
 {
     const struct rf_ring_change *change = plan->change;
-    if (old != NULL && plan->is_removed[number] == 0 &&
+    if (old != nullptr && plan->is_removed[number] == 0 &&
         (plan->added_at == change->added_count || old->members_count == RF_RING_PAGE_SLOTS)) {
         old->refs++;
         return old;
     }
-    struct rf_ring_member members[RF_RING_PAGE_SLOTS] = {0};
+    struct rf_ring_member members[RF_RING_PAGE_SLOTS] = {};
     size_t count = 0;
     for (size_t i = 0; i < RF_RING_PAGE_SLOTS; i++) {
-        if (old != NULL && i < old->slots_count && (plan->is_removed[number] >> i & 1) == 0) {
+        if (old != nullptr && i < old->slots_count && (plan->is_removed[number] >> i & 1) == 0) {
             members[i] = old->slots[i].member;
         }
-        if (members[i].id == NULL && plan->added_at < change->added_count) {
-            if (change->added_slots != NULL) {
+        if (members[i].id == nullptr && plan->added_at < change->added_count) {
+            if (change->added_slots != nullptr) {
                 change->added_slots[plan->added_at] = (uint16_t)(number * RF_RING_PAGE_SLOTS + i);
             }
             members[i] = change->added[plan->added_at++];
         }
-        count = members[i].id != NULL ? i + 1 : count;
+        count = members[i].id != nullptr ? i + 1 : count;
     }
     return page_new(plan->placement, members, count);
 }
@@ -244,7 +244,7 @@ static int count_points(const struct rf_ring *previous, const struct rf_ring_cha
     next->layers.count = previous->layers.count;
     for (size_t i = 0; i < change->removed_count; i++) {
         const struct rf_ring_member *member = rf_ring_member(previous, change->removed_slots[i]);
-        RF_ASSERT(member != NULL);
+        RF_ASSERT(member != nullptr);
         next->points_count -= rf_ring_enabled_count(member);
         next->layers.count -= layers_of(placement, member);
     }
@@ -252,7 +252,7 @@ static int count_points(const struct rf_ring *previous, const struct rf_ring_cha
         const struct rf_ring_member *member = &change->added[i];
         RF_ASSERT(member->id[0] != '\0');
         RF_ASSERT(placement == RF_PLACEMENT_V2 ||
-                  (member->disabled_points == NULL && member->pins == NULL));
+                  (member->disabled_points == nullptr && member->pins == nullptr));
         if (member->replicas < 1 || member->replicas > replicas_max) {
             return rf_error_set(err, -ERANGE, "member '%s': %u replicas, allowed are 1..%u",
                                 member->id, member->replicas, replicas_max);
@@ -278,8 +278,8 @@ static bool fill_pages(struct rf_ring *ring, const struct rf_ring *previous,
     }
     for (size_t i = 0, placed_count = 0; placed_count < ring->members_count; i++) {
         struct rf_ring_page *page =
-            next_page(&plan, i < previous->pages_count ? previous->pages[i] : NULL, i);
-        if (page == NULL) {
+            next_page(&plan, i < previous->pages_count ? previous->pages[i] : nullptr, i);
+        if (page == nullptr) {
             return false;
         }
         ring->pages[ring->pages_count++] = page;
@@ -318,7 +318,7 @@ int rf_ring_derive(const struct rf_ring *ring, const struct rf_ring_change *chan
 {
     static _Atomic(uint64_t) serial;
     const struct rf_ring empty = {.placement = RF_PLACEMENT_V2, .form = rf_ring_form_best()};
-    ring = ring != NULL ? ring : &empty;
+    ring = ring != nullptr ? ring : &empty;
     struct rf_ring head = {.hot_lines = &ambiguous,
                            .form = ring->form,
                            .placement = ring->placement,
@@ -335,11 +335,11 @@ int rf_ring_derive(const struct rf_ring *ring, const struct rf_ring_change *chan
     const size_t pages_offset = sizeof(head) + rf_ring_layers_size(&head.layers);
     head.size = pages_offset + pages_max * sizeof(void *);
     struct rf_ring *next = allocate_lines(head.size);
-    if (next != NULL) {
+    if (next != nullptr) {
         *next = head;
         next->pages = (void *)((char *)next + pages_offset);
     }
-    if (next == NULL || !fill_pages(next, ring, change) || !rf_ring_add_pins(next)) {
+    if (next == nullptr || !fill_pages(next, ring, change) || !rf_ring_add_pins(next)) {
         rf_ring_free(next);
         return rf_ring_fail(head.points_count, err);
     }
@@ -353,7 +353,7 @@ int rf_ring_derive(const struct rf_ring *ring, const struct rf_ring_change *chan
 int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *change,
                 struct rf_ring **ret_ring, struct rf_error *err)
 {
-    struct rf_ring *ring = NULL;
+    struct rf_ring *ring = nullptr;
     int code = rf_ring_derive(previous, change, &ring, err);
     if (code < 0) {
         return code;
@@ -362,15 +362,15 @@ int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *cha
         ring->slots_count > previous->slots_count ? ring->slots_count : previous->slots_count;
     ring->shares = calloc(count + 1, sizeof(ring->shares[0]));
     ring->size += count * sizeof(ring->shares[0]);
-    if (ring->shares == NULL || ring->points_count > RF_RING_POINTS_MAX) {
-        code = ring->shares == NULL
+    if (ring->shares == nullptr || ring->points_count > RF_RING_POINTS_MAX) {
+        code = ring->shares == nullptr
                    ? rf_ring_fail(ring->points_count, err)
                    : rf_error_set(err, -ERANGE, "ring of %zu points: allowed are 1..%d",
                                   ring->points_count, RF_RING_POINTS_MAX);
         rf_ring_free(ring);
         return code;
     }
-    if (previous->shares != NULL) {
+    if (previous->shares != nullptr) {
         memcpy(ring->shares, previous->shares, previous->slots_count * sizeof(ring->shares[0]));
     }
     *ret_ring = ring;
@@ -382,19 +382,19 @@ int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *cha
 struct rf_ring_subset *rf_ring_subset_new(const struct rf_ring *ring, struct rf_ring_filter *filter,
                                           size_t *size)
 {
-    struct rf_ring_layers layers = {0};
+    struct rf_ring_layers layers = {};
     size_t points_count = 0;
     for (size_t slot = 0; slot < ring->slots_count; slot++) {
         const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
-        if (member != NULL && filter->accepts(filter, (uint16_t)slot)) {
+        if (member != nullptr && filter->accepts(filter, (uint16_t)slot)) {
             layers.count += rf_v2_layers_count(member->replicas);
             points_count += rf_ring_enabled_count(member);
         }
     }
     const size_t subset_size = sizeof(struct rf_ring_subset) + rf_ring_layers_size(&layers);
-    struct rf_ring_subset *subset = points_count > 0 ? allocate_lines(subset_size) : NULL;
-    if (subset == NULL) {
-        return NULL;
+    struct rf_ring_subset *subset = points_count > 0 ? allocate_lines(subset_size) : nullptr;
+    if (subset == nullptr) {
+        return nullptr;
     }
     init_layers(&layers, subset + 1, points_count);
     for (size_t from = 0, to = 0; to < layers.count; from++) {
@@ -433,7 +433,7 @@ bool rf_ring_add_block(struct rf_ring *ring, uint64_t lines_count, size_t overfl
                         lines_count * (sizeof(struct rf_ring_line) + sizeof(union rf_ring_cold)) +
                         (overflow_count + spare_count) * sizeof(struct rf_ring_entry);
     const bool is_huge = size >= HUGE_PAGE_SIZE;
-    struct rf_ring_block *block = NULL;
+    struct rf_ring_block *block = nullptr;
     if (posix_memalign((void **)&block, is_huge ? HUGE_PAGE_SIZE : RF_RING_LINE_SIZE, size) != 0) {
         return false;
     }
@@ -452,9 +452,9 @@ static struct rf_ring_overlay *overlay_new(size_t capacity)
     const size_t size = sizeof(struct rf_ring_overlay) +
                         capacity * (sizeof(struct rf_ring_line) + 3 * sizeof(uint32_t) +
                                     sizeof(union rf_ring_cold));
-    struct rf_ring_overlay *overlay = NULL;
+    struct rf_ring_overlay *overlay = nullptr;
     if (posix_memalign((void **)&overlay, RF_RING_LINE_SIZE, size) != 0) {
-        return NULL;
+        return nullptr;
     }
     uint32_t *index = (uint32_t *)(void *)&overlay->lines[capacity];
     *overlay = (struct rf_ring_overlay){.capacity = capacity,
@@ -475,7 +475,7 @@ bool rf_ring_share_block(struct rf_ring *ring, const struct rf_ring *previous, s
     ring->hot_lines = &ambiguous;
     ring->hot_lines_count = 0;
     ring->overlay = overlay_new(capacity);
-    return ring->overlay != NULL;
+    return ring->overlay != nullptr;
 }
 
 /*
@@ -493,7 +493,7 @@ static void discard_pages(char *block, size_t size)
 /* Poisoning exposes readers that outlive the grace period. */
 void rf_ring_free(struct rf_ring *ring)
 {
-    if (ring == NULL) {
+    if (ring == nullptr) {
         return;
     }
     for (size_t i = 0; i < ring->pages_count; i++) {
@@ -501,7 +501,7 @@ void rf_ring_free(struct rf_ring *ring)
             free(ring->pages[i]);
         }
     }
-    if (ring->block != NULL && --ring->block->refs == 0) {
+    if (ring->block != nullptr && --ring->block->refs == 0) {
         const size_t size = ring->block->size;
         rf_poison(ring->block, size);
         if (size >= DISCARD_SIZE_MIN) {

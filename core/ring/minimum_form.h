@@ -89,7 +89,7 @@ VECTOR_INLINE lanes distances(const struct probe *probe, size_t at)
     const lanes points = load(rf_ring_tags(probe->layers) + at) >> RF_RING_TAG_SHIFT;
     const lanes is_absent = (lanes)((signed_lanes)rank >= (signed_lanes)points);
     /* The limit keeps real points apart from absent ones, even without their lowest bits. */
-    return lesser(distance, ~(lanes){0} - RF_RING_CHUNK_LAYERS) | is_absent;
+    return lesser(distance, ~(lanes){} - RF_RING_CHUNK_LAYERS) | is_absent;
 }
 
 /* Like `distances`, for a vector that may reach beyond `end`. Those lanes get UINT32_MAX. */

@@ -65,12 +65,12 @@ static bool is_found(const struct search *search, uint16_t slot)
 static inline bool is_wanted(const struct search *search, uint16_t slot)
 {
     return !is_found(search, slot) &&
-           (search->filter == NULL || search->filter->accepts(search->filter, slot));
+           (search->filter == nullptr || search->filter->accepts(search->filter, slot));
 }
 
 static void add_found(struct search *search, uint16_t slot)
 {
-    if (search->filter != NULL && search->filter->take != NULL) {
+    if (search->filter != nullptr && search->filter->take != nullptr) {
         search->filter->take(search->filter, slot);
     }
     if (search->uses_seen) {
@@ -89,7 +89,7 @@ static size_t steps_to_hash_wanted(const struct search *search)
     }
     for (size_t slot = 0; slot < search->ring->slots_count; slot++) {
         const struct rf_ring_member *member = rf_ring_member(search->ring, (uint16_t)slot);
-        if (member != NULL && is_wanted(search, (uint16_t)slot)) {
+        if (member != nullptr && is_wanted(search, (uint16_t)slot)) {
             steps += STEPS_PER_MEMBER + STEPS_PER_POINT * (size_t)member->replicas;
         }
     }
@@ -106,7 +106,7 @@ static size_t steps_to_hash_rest(const struct search *search)
     if (ring->placement == RF_PLACEMENT_V2) {
         return STEPS_PER_LAYER * ring->layers.count;
     }
-    if (search->filter != NULL) {
+    if (search->filter != nullptr) {
         return steps_to_hash_wanted(search);
     }
     size_t points_count = ring->points_count;
@@ -256,7 +256,7 @@ static void take_candidates(struct search *search)
 static void find_rest(struct search *search)
 {
     for (size_t slot = 0; slot < search->ring->slots_count; slot++) {
-        if (rf_ring_member(search->ring, (uint16_t)slot) != NULL &&
+        if (rf_ring_member(search->ring, (uint16_t)slot) != nullptr &&
             is_wanted(search, (uint16_t)slot)) {
             add_candidate(search, first_point(search->ring, search->hash, (uint16_t)slot));
         }
@@ -301,7 +301,7 @@ size_t rf_ring_owners_counted(const struct rf_ring *ring, uint64_t hash, size_t 
                               uint16_t *ret_slots, size_t *work)
 {
     count = count < ring->members_count ? count : ring->members_count;
-    *work += rf_ring_owners_where(ring, hash, NULL, count, ret_slots);
+    *work += rf_ring_owners_where(ring, hash, nullptr, count, ret_slots);
     return count;
 }
 
@@ -325,7 +325,7 @@ size_t rf_ring_owners_where(const struct rf_ring *ring, uint64_t hash,
         is_wanted(&search, pinned)) {
         add_found(&search, pinned);
     }
-    if (ring->block != NULL) {
+    if (ring->block != nullptr) {
         walk(&search);
     } else {
         scan(&search);

@@ -59,7 +59,7 @@ bool rf_ring_add_pins(struct rf_ring *ring)
     }
     const size_t size = sizeof(struct rf_ring_pins) + count * sizeof(struct rf_ring_point);
     struct rf_ring_pins *pins = calloc(1, size);
-    if (pins == NULL) {
+    if (pins == nullptr) {
         return false;
     }
     for (size_t i = 0; i < ring->pages_count; i++) {
@@ -74,8 +74,8 @@ bool rf_ring_add_pins(struct rf_ring *ring)
 
 const struct rf_ring_point *rf_ring_next_pin(const struct rf_ring *ring, uint64_t hash)
 {
-    if (ring == NULL || ring->pins == NULL) {
-        return NULL;
+    if (ring == nullptr || ring->pins == nullptr) {
+        return nullptr;
     }
     const struct rf_ring_pins *pins = ring->pins;
     size_t low = 0;
@@ -87,14 +87,14 @@ const struct rf_ring_point *rf_ring_next_pin(const struct rf_ring *ring, uint64_
             high = middle;
         }
     }
-    return low < pins->count ? &pins->list[low] : NULL;
+    return low < pins->count ? &pins->list[low] : nullptr;
 }
 
 bool rf_ring_find_pin(const struct rf_ring *ring, uint64_t hash, uint16_t *ret_slot)
 {
     const struct rf_ring_point *pin =
-        rf_ring_may_be_pinned(ring, hash) ? rf_ring_next_pin(ring, hash) : NULL;
-    if (pin == NULL || pin->hash != hash) {
+        rf_ring_may_be_pinned(ring, hash) ? rf_ring_next_pin(ring, hash) : nullptr;
+    if (pin == nullptr || pin->hash != hash) {
         return false;
     }
     *ret_slot = pin->slot;

@@ -61,7 +61,7 @@ int rf_ring_points_sort(const struct rf_ring *ring, struct rf_ring_point *points
 
 static uint16_t slot_at(const uint16_t *slots, size_t i)
 {
-    return slots != NULL ? slots[i] : (uint16_t)i;
+    return slots != nullptr ? slots[i] : (uint16_t)i;
 }
 
 size_t rf_ring_points_sum(const struct rf_ring *ring, const uint16_t *slots, size_t slots_count)
@@ -69,7 +69,7 @@ size_t rf_ring_points_sum(const struct rf_ring *ring, const uint16_t *slots, siz
     size_t sum = 0;
     for (size_t i = 0; i < slots_count; i++) {
         const struct rf_ring_member *member = rf_ring_member(ring, slot_at(slots, i));
-        sum += member != NULL ? rf_ring_enabled_count(member) : 0;
+        sum += member != nullptr ? rf_ring_enabled_count(member) : 0;
     }
     return sum;
 }
@@ -98,20 +98,20 @@ int rf_ring_points_make(const struct rf_ring *ring, const uint16_t *slots, size_
                         struct rf_ring_point **ret_points, struct rf_error *err)
 {
     const size_t count = rf_ring_points_sum(ring, slots, slots_count);
-    *ret_points = NULL;
+    *ret_points = nullptr;
     if (count == 0) {
         return 0;
     }
     struct rf_ring_point *points = *ret_points = calloc(count, sizeof(points[0]));
     uint64_t *hashes = calloc(count, sizeof(uint64_t) + sizeof(uint32_t));
-    if (points == NULL || hashes == NULL) {
+    if (points == nullptr || hashes == nullptr) {
         free(hashes);
         return rf_error_set(err, -ENOMEM, "sorting %zu points: out of memory", count);
     }
     uint32_t *ends = (void *)&hashes[count]; /* of the buckets */
     for (size_t i = 0, at = 0; i < slots_count; i++) {
         const struct rf_ring_member *member = rf_ring_member(ring, slot_at(slots, i));
-        if (member != NULL) {
+        if (member != nullptr) {
             at += hash_enabled(ring, member, &hashes[at]);
         }
     }
@@ -124,7 +124,7 @@ int rf_ring_points_make(const struct rf_ring *ring, const uint16_t *slots, size_
     for (size_t i = 0, at = 0; i < slots_count; i++) {
         const uint16_t slot = slot_at(slots, i);
         const struct rf_ring_member *member = rf_ring_member(ring, slot);
-        if (member == NULL) {
+        if (member == nullptr) {
             continue;
         }
         const struct rf_slice disabled = rf_slice_text(member->disabled_points);

@@ -259,7 +259,7 @@ static inline uint32_t rf_ring_enabled_count(const struct rf_ring_member *member
 static inline bool rf_ring_may_be_pinned(const struct rf_ring *ring, uint64_t hash)
 {
     const uint64_t bit = hash >> RF_RING_PIN_FILTER_SHIFT;
-    return RF_UNLIKELY(ring->pins != NULL) &&
+    return RF_UNLIKELY(ring->pins != nullptr) &&
            RF_UNLIKELY((ring->pins->filter[bit / 64] >> bit % 64 & 1) != 0);
 }
 

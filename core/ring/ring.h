@@ -43,7 +43,7 @@ struct rf_ring_member {
 
 static inline const char *rf_ring_member_hash_key(const struct rf_ring_member *member)
 {
-    return member->hash_key != NULL ? member->hash_key : member->id;
+    return member->hash_key != nullptr ? member->hash_key : member->id;
 }
 
 /*

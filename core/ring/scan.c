@@ -231,13 +231,13 @@ void rf_ring_confirm_owners(const struct rf_ring *ring, uint64_t digests[RF_RING
 {
     struct range ranges[1 + RF_RING_PAGES_MAX]; /* the owner's page, then the changed ones */
     size_t ranges_count = 1;
-    size_t changed_count = 0;                     /* of layers */
-    uint32_t starts[RF_RING_PAGES_MAX + 1] = {0}; /* the first layer of each page */
+    size_t changed_count = 0;                    /* of layers */
+    uint32_t starts[RF_RING_PAGES_MAX + 1] = {}; /* the first layer of each page */
     for (size_t p = 0; p < ring->pages_count; p++) {
         starts[p + 1] = starts[p] + (uint32_t)ring->pages[p]->layers_count;
     }
     bool is_same[RF_RING_PAGES_MAX];
-    const uint64_t pins_digest = ring->pins != NULL ? ring->pins->digest : 0; /* changes all */
+    const uint64_t pins_digest = ring->pins != nullptr ? ring->pins->digest : 0; /* changes all */
     for (size_t p = 0; p < RF_RING_PAGES_MAX; p++) {
         const uint64_t digest = p < ring->pages_count ? ring->pages[p]->digest + pins_digest : 0;
         is_same[p] = digest != 0 && digest == digests[p];
@@ -284,7 +284,7 @@ bool rf_ring_subset_pays(const struct rf_ring *ring, size_t members_count)
     if (ring->placement != RF_PLACEMENT_V2) {
         return false;
     }
-    if (ring->block == NULL) {
+    if (ring->block == nullptr) {
         return true;
     }
     /* A walk passes this many points for each one that belongs to the subset. */

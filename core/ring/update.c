@@ -186,12 +186,12 @@ static int edit_lines(struct rf_ring_patcher *patch, struct rf_error *err)
 
 bool rf_ring_has_overlay(const struct rf_ring *ring)
 {
-    return ring->overlay != NULL;
+    return ring->overlay != nullptr;
 }
 
 bool rf_ring_can_patch(const struct rf_ring *ring)
 {
-    return ring->overlay == NULL || ring->block->refs == 1;
+    return ring->overlay == nullptr || ring->block->refs == 1;
 }
 
 /* Merges the old overlay into the block. Readers of that version take these lines from the overlay.
@@ -200,7 +200,7 @@ static int merge_overlay(struct rf_ring_patcher *patch)
 {
     const struct rf_ring *ring = patch->old;
     const struct rf_ring_overlay *overlay = ring->overlay;
-    for (; overlay != NULL && patch->merged_count < overlay->count; patch->merged_count++) {
+    for (; overlay != nullptr && patch->merged_count < overlay->count; patch->merged_count++) {
         if (!spend(patch, 1)) {
             return -EINPROGRESS;
         }
@@ -236,7 +236,7 @@ static int share_lines(const struct rf_ring *ring, size_t count, struct rf_ring 
 int rf_ring_patch_begin(const struct rf_ring *ring, const struct rf_ring_change *change,
                         struct rf_ring **ret_next, struct rf_error *err)
 {
-    struct rf_ring *next = NULL;
+    struct rf_ring *next = nullptr;
     int code = rf_ring_new(ring, change, &next, err);
     if (code >= 0) {
         code = share_lines(ring, count_changed(ring, change, next), next, err);
@@ -252,7 +252,7 @@ int rf_ring_patch_begin(const struct rf_ring *ring, const struct rf_ring_change 
 uint64_t rf_ring_patch_work(const struct rf_ring *ring, const struct rf_ring_change *change,
                             const struct rf_ring *next)
 {
-    const size_t merged_count = ring->overlay != NULL ? ring->overlay->count : 0;
+    const size_t merged_count = ring->overlay != nullptr ? ring->overlay->count : 0;
     return merged_count + WORK_PER_POINT * count_changed(ring, change, next);
 }
 
@@ -283,7 +283,7 @@ static int make_points(struct rf_ring_patcher *patch, struct rf_error *err)
     const size_t count = patch->removed.count + patch->added.count;
     patch->work += count;
     patch->moved = malloc((count + 1) * sizeof(patch->moved[0]));
-    if (patch->moved == NULL) {
+    if (patch->moved == nullptr) {
         return rf_ring_fail(patch->ring->points_count, err);
     }
     const int code = rf_ring_points_make(patch->old, change->removed_slots, change->removed_count,
@@ -300,7 +300,7 @@ int rf_ring_patcher_step(struct rf_ring_patcher *patch, size_t work_max, struct 
     patch->work = 0;
     patch->work_max = work_max;
     int code = merge_overlay(patch);
-    if (code == 0 && patch->moved == NULL) {
+    if (code == 0 && patch->moved == nullptr) {
         code = make_points(patch, err);
     }
     if (code == 0) {
@@ -311,7 +311,7 @@ int rf_ring_patcher_step(struct rf_ring_patcher *patch, size_t work_max, struct 
     }
     if (code < 0) {
         patch->old->block->overflow_count = patch->overflow_count;
-    } else if (patch->ring->overlay != NULL) {
+    } else if (patch->ring->overlay != nullptr) {
         RF_DEBUG_CHECK(rf_ring_check(patch->ring));
     }
     return code;
@@ -322,7 +322,7 @@ struct rf_ring_patcher *rf_ring_patcher_new(const struct rf_ring *ring,
                                             struct rf_ring *next)
 {
     struct rf_ring_patcher *patch = malloc(sizeof(*patch));
-    if (patch != NULL) {
+    if (patch != nullptr) {
         *patch = patch_of(ring, change, next);
     }
     return patch;
@@ -330,7 +330,7 @@ struct rf_ring_patcher *rf_ring_patcher_new(const struct rf_ring *ring,
 
 void rf_ring_patcher_free(struct rf_ring_patcher *patch)
 {
-    if (patch != NULL) {
+    if (patch != nullptr) {
         patch_fini(patch);
         free(patch);
     }
@@ -351,7 +351,7 @@ int rf_ring_patch(const struct rf_ring *ring, const uint16_t *removed_slots, siz
 {
     const struct rf_ring_change change = {removed_slots, removed_count, added, added_count,
                                           ret_slots};
-    struct rf_ring *next = NULL;
+    struct rf_ring *next = nullptr;
     int code = rf_ring_patch_begin(ring, &change, &next, err);
     if (code < 0) {
         return code;

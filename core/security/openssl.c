@@ -14,7 +14,8 @@ static atomic_bool is_cleaned_up;
 /* In a program that links the archive, the priority puts this before the program's constructors. */
 __attribute__((constructor(101))) static void disable_exit_handler(void)
 {
-    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL); /* the first use reports a failure */
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT,
+                              nullptr); /* the first use reports a failure */
 }
 
 /* The wait has a limit, because a signal handler may call exit within a hold. */
@@ -37,7 +38,7 @@ static void after_fork_in_child(void)
 static void add_handlers(void)
 {
     rf_fork_init();
-    (void)pthread_atfork(NULL, NULL, after_fork_in_child);
+    (void)pthread_atfork(nullptr, nullptr, after_fork_in_child);
 #if OPENSSL_VERSION_MAJOR < 4
     (void)OPENSSL_atexit(before_cleanup);
 #endif

@@ -82,7 +82,7 @@ static int replace(int dir_fd, const char *path, struct rf_slice contents)
         (void)fchmod(fd, old.st_mode & ACCESSPERMS);
     }
     const char *slash = strrchr(path, '/');
-    const size_t start = slash != NULL ? (size_t)(slash + 1 - path) : 0; /* of the file name */
+    const size_t start = slash != nullptr ? (size_t)(slash + 1 - path) : 0; /* of the file name */
     const int code = rf_file_commit(dir_fd, fd, temporary + start, path + start, contents);
     (void)close(fd); /* fsync has reported any error */
     return code;
@@ -90,11 +90,11 @@ static int replace(int dir_fd, const char *path, struct rf_slice contents)
 
 int rf_secret_file_replace(const char *path, struct rf_slice contents, struct rf_error *err)
 {
-    char *target = realpath(path, NULL); /* a rename would replace a link, not its target */
-    if (target == NULL && errno != ENOENT) {
+    char *target = realpath(path, nullptr); /* a rename would replace a link, not its target */
+    if (target == nullptr && errno != ENOENT) {
         return fail(-errno, err);
     }
-    path = target != NULL ? target : path;
+    path = target != nullptr ? target : path;
     const int dir_fd = open_directory(path);
     const int code = dir_fd < 0 ? dir_fd : replace(dir_fd, path, contents);
     (void)close(dir_fd); /* it may be negative */

@@ -21,9 +21,9 @@ static int count_certificates(struct rf_slice pem)
     int count = 0;
     while (pem.size > 0) {
         const uint8_t *end = memchr(pem.data, '\n', pem.size);
-        const size_t size = end != NULL ? (size_t)(end + 1 - pem.data) : pem.size;
-        count += memmem(pem.data, size, begin, strlen(begin)) != NULL &&
-                 memchr(pem.data, '#', size) == NULL;
+        const size_t size = end != nullptr ? (size_t)(end + 1 - pem.data) : pem.size;
+        count += memmem(pem.data, size, begin, strlen(begin)) != nullptr &&
+                 memchr(pem.data, '#', size) == nullptr;
         pem = rf_slice_after(pem, size);
     }
     return count;
@@ -45,10 +45,10 @@ rf_certificates *rf_pem_certificates(struct rf_slice pem, struct rf_error *err)
     rf_certificates *list = sk_X509_new_null();
     X509 *next;
     do {
-        next = input != NULL && list != NULL
-                   ? PEM_read_bio_X509_AUX(input, NULL, NULL, no_passphrase)
-                   : NULL;
-    } while (next != NULL && sk_X509_push(list, next) > 0);
+        next = input != nullptr && list != nullptr
+                   ? PEM_read_bio_X509_AUX(input, nullptr, nullptr, no_passphrase)
+                   : nullptr;
+    } while (next != nullptr && sk_X509_push(list, next) > 0);
     X509_free(next);
     BIO_free(input);
     int code = 0;
@@ -66,7 +66,7 @@ rf_certificates *rf_pem_certificates(struct rf_slice pem, struct rf_error *err)
     }
     if (code < 0) {
         sk_X509_pop_free(list, X509_free);
-        list = NULL;
+        list = nullptr;
     }
     ERR_clear_error();
     return list;
@@ -75,19 +75,20 @@ rf_certificates *rf_pem_certificates(struct rf_slice pem, struct rf_error *err)
 EVP_PKEY *rf_pem_key(struct rf_slice pem, const X509 *certificate, struct rf_error *err)
 {
     BIO *input = BIO_new_mem_buf(pem.data, (int)pem.size);
-    EVP_PKEY *key =
-        input != NULL ? PEM_read_bio_PrivateKey(input, NULL, NULL, no_passphrase) : NULL;
+    EVP_PKEY *key = input != nullptr
+                        ? PEM_read_bio_PrivateKey(input, nullptr, nullptr, no_passphrase)
+                        : nullptr;
     BIO_free(input);
-    if (key == NULL && memmem(pem.data, pem.size, "ENCRYPTED", strlen("ENCRYPTED")) != NULL) {
+    if (key == nullptr && memmem(pem.data, pem.size, "ENCRYPTED", strlen("ENCRYPTED")) != nullptr) {
         (void)rf_error_set(err, -EINVAL, "the key has a passphrase; remove it with `openssl pkey`");
-    } else if (key == NULL) {
+    } else if (key == nullptr) {
         (void)rf_error_set(err, -EINVAL, "no private key; expected a complete one in PEM format");
     } else if (X509_check_private_key(certificate, key) != 1) {
         (void)rf_error_set(err, -EINVAL,
                            "the key does not match the first certificate; replace both files "
                            "together, and put the registry's certificate first");
         EVP_PKEY_free(key);
-        key = NULL;
+        key = nullptr;
     }
     ERR_clear_error();
     return key;
@@ -133,9 +134,9 @@ bool rf_chain_is_required(rf_certificates *chain, int index)
 /* A chain that is cut after its first certificate is valid PEM. Only the old chain reveals that. */
 static bool lacks_intermediate(rf_certificates *chain, struct rf_slice old_pem)
 {
-    rf_certificates *old = rf_pem_certificates(old_pem, NULL);
+    rf_certificates *old = rf_pem_certificates(old_pem, nullptr);
     X509 *issuer = sk_X509_value(old, 1);
-    const bool is_lacking = sk_X509_num(chain) == 1 && issuer != NULL &&
+    const bool is_lacking = sk_X509_num(chain) == 1 && issuer != nullptr &&
                             X509_self_signed(issuer, 0) != 1 &&
                             X509_check_issued(issuer, sk_X509_value(chain, 0)) == X509_V_OK;
     sk_X509_pop_free(old, X509_free);
@@ -145,12 +146,12 @@ static bool lacks_intermediate(rf_certificates *chain, struct rf_slice old_pem)
 /* A date that cannot be parsed compares as -2, and makes the certificate invalid. */
 static bool has_expired(const X509 *certificate)
 {
-    return ASN1_TIME_cmp_time_t(X509_get0_notAfter(certificate), time(NULL)) <= 0;
+    return ASN1_TIME_cmp_time_t(X509_get0_notAfter(certificate), time(nullptr)) <= 0;
 }
 
 static bool is_valid_now(const X509 *certificate)
 {
-    const int start = ASN1_TIME_cmp_time_t(X509_get0_notBefore(certificate), time(NULL));
+    const int start = ASN1_TIME_cmp_time_t(X509_get0_notBefore(certificate), time(nullptr));
     return (start == -1 || start == 0) && !has_expired(certificate);
 }
 
@@ -159,7 +160,7 @@ static int check_chain(const struct rf_tls_files *files, rf_certificates *chain,
 {
     const X509 *leaf = sk_X509_value(chain, 0);
     EVP_PKEY *key = rf_pem_key(files->polled[RF_TLS_KEY], leaf, err);
-    if (key == NULL) {
+    if (key == nullptr) {
         return rf_error_prefix(err, -EINVAL, "its key file");
     }
     EVP_PKEY_free(key);
@@ -180,11 +181,12 @@ static int check_chain(const struct rf_tls_files *files, rf_certificates *chain,
 
 static int check_file(const struct rf_tls_files *files, enum rf_tls_file file, struct rf_error *err)
 {
-    if (files->paths[file] == NULL) {
+    if (files->paths[file] == nullptr) {
         return 0;
     }
     rf_certificates *list = rf_pem_certificates(files->polled[file], err);
-    const bool is_valid = list != NULL && (file == RF_TLS_CA || check_chain(files, list, err) == 0);
+    const bool is_valid =
+        list != nullptr && (file == RF_TLS_CA || check_chain(files, list, err) == 0);
     sk_X509_pop_free(list, X509_free);
     return is_valid ? 0 : rf_error_prefix(err, -EINVAL, "'%s'", files->paths[file]);
 }
@@ -195,8 +197,8 @@ static bool read_files(const struct rf_tls_files *files, struct rf_slice *conten
 {
     bool is_new = false;
     for (int i = 0; i < RF_TLS_FILES_COUNT; i++) {
-        struct rf_slice text = {0};
-        if (files->paths[i] != NULL && rf_pem_file_read(files->paths[i], &text, err) < 0) {
+        struct rf_slice text = {};
+        if (files->paths[i] != nullptr && rf_pem_file_read(files->paths[i], &text, err) < 0) {
             (void)rf_error_prefix(err, err->code, "'%s'", files->paths[i]);
         }
         is_new |= !rf_slice_equal(text, contents[i]);
@@ -224,7 +226,7 @@ static int check_files(const struct rf_tls_files *files, struct rf_error *err)
 
 int rf_tls_files_check(struct rf_tls_files *files, struct rf_error *err)
 {
-    struct rf_error unread = {0};
+    struct rf_error unread = {};
     (void)read_files(files, files->polled, &unread);
     if (unread.code < 0) {
         return rf_error_set(err, unread.code, "%s", unread.text);
@@ -235,13 +237,13 @@ int rf_tls_files_check(struct rf_tls_files *files, struct rf_error *err)
 static void load_if_changed(struct rf_tls_files *files, struct rf_error *err)
 {
     if (!has_changed(files) || check_files(files, err) < 0 ||
-        (files->apply != NULL && files->apply(files->context, err) < 0)) {
+        (files->apply != nullptr && files->apply(files->context, err) < 0)) {
         return;
     }
     for (int i = 0; i < RF_TLS_FILES_COUNT; i++) {
         rf_text_file_free(files->contents[i]);
         files->contents[i] = files->polled[i];
-        files->polled[i] = (struct rf_slice){0};
+        files->polled[i] = (struct rf_slice){};
     }
     rf_log(files->log, RF_LOG_INFO, "tls_files_loaded for=%s", files->user);
 }
@@ -252,7 +254,7 @@ void rf_tls_files_poll(struct rf_tls_files *files, uint64_t now_ns)
         return;
     }
     files->next_ns = now_ns + RF_S;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (read_files(files, files->polled, &err)) {
         return; /* the writer may not have finished */
     }
@@ -269,7 +271,7 @@ void rf_tls_files_poll(struct rf_tls_files *files, uint64_t now_ns)
 
 void rf_tls_files_init(struct rf_tls_files *files)
 {
-    (void)read_files(files, files->contents, &(struct rf_error){0}); /* a poll reports an error */
+    (void)read_files(files, files->contents, &(struct rf_error){}); /* a poll reports an error */
 }
 
 void rf_tls_files_fini(struct rf_tls_files *files)

@@ -69,7 +69,7 @@ int rf_token_check(struct rf_slice text, struct rf_error *err)
     }
     static const char allowed[] = ALPHANUMERIC "-._~+/=";
     for (size_t i = 0; i < text.size; i++) {
-        if (memchr(allowed, text.data[i], sizeof(allowed) - 1) == NULL) {
+        if (memchr(allowed, text.data[i], sizeof(allowed) - 1) == nullptr) {
             return rf_error_set(err, -EINVAL,
                                 "not a token: byte %zu is not a letter, a digit or one of -._~+/=; "
                                 "regfast secure token writes one to NAME.token",
@@ -82,7 +82,7 @@ int rf_token_check(struct rf_slice text, struct rf_error *err)
 int rf_token_parse(const char *text, char ret_text[RF_TOKEN_SIZE_MAX + 1], struct rf_error *err)
 {
     struct rf_slice token = rf_slice_text(text + strspn(text, BLANKS "\n"));
-    while (token.size > 0 && strchr(BLANKS "\n", token.data[token.size - 1]) != NULL) {
+    while (token.size > 0 && strchr(BLANKS "\n", token.data[token.size - 1]) != nullptr) {
         token.size--;
     }
     const int code = rf_token_check(token, err);
@@ -95,7 +95,7 @@ int rf_token_parse(const char *text, char ret_text[RF_TOKEN_SIZE_MAX + 1], struc
 
 int rf_token_read(const char *path, char ret_text[RF_TOKEN_SIZE_MAX + 1], struct rf_error *err)
 {
-    struct rf_slice contents = {0};
+    struct rf_slice contents = {};
     int code = rf_text_file_read(path, RF_TOKEN_FILE_SIZE_MAX, &contents, err);
     if (code == 0) {
         code = rf_token_parse((const char *)contents.data, ret_text, err);
@@ -114,17 +114,17 @@ struct rf_token_hasher {
 struct rf_token_hasher *rf_token_hasher_new(void)
 {
     struct rf_token_hasher *hasher = OPENSSL_zalloc(sizeof(*hasher));
-    if (hasher != NULL && ((hasher->digest = EVP_MD_CTX_new()) == NULL ||
-                           EVP_DigestInit_ex2(hasher->digest, EVP_sha256(), NULL) != 1)) {
+    if (hasher != nullptr && ((hasher->digest = EVP_MD_CTX_new()) == nullptr ||
+                              EVP_DigestInit_ex2(hasher->digest, EVP_sha256(), nullptr) != 1)) {
         rf_token_hasher_free(hasher);
-        return NULL;
+        return nullptr;
     }
     return hasher;
 }
 
 void rf_token_hasher_free(struct rf_token_hasher *hasher)
 {
-    if (hasher != NULL) {
+    if (hasher != nullptr) {
         EVP_MD_CTX_free(hasher->digest);
         OPENSSL_clear_free(hasher, sizeof(*hasher));
     }
@@ -138,9 +138,9 @@ bool rf_token_hash(struct rf_token_hasher *hasher, struct rf_slice text,
     if (text.size != hasher->last_size ||
         CRYPTO_memcmp(text.data, hasher->last_text, text.size) != 0) {
         hasher->last_size = 0;
-        if (EVP_DigestInit_ex2(hasher->digest, NULL, NULL) != 1 ||
+        if (EVP_DigestInit_ex2(hasher->digest, nullptr, nullptr) != 1 ||
             EVP_DigestUpdate(hasher->digest, text.data, text.size) != 1 ||
-            EVP_DigestFinal_ex(hasher->digest, hasher->last_hash, NULL) != 1) {
+            EVP_DigestFinal_ex(hasher->digest, hasher->last_hash, nullptr) != 1) {
             return false;
         }
         memcpy(hasher->last_text, text.data, text.size);
@@ -174,7 +174,7 @@ static int add_pattern(struct rf_slice *patterns, struct rf_pattern pattern, str
 {
     const size_t size = patterns->size + 2 + pattern.text.size;
     uint8_t *data = realloc((void *)patterns->data, size);
-    if (data == NULL) {
+    if (data == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory");
     }
     uint8_t *at = data + patterns->size;
@@ -198,7 +198,7 @@ static void free_patterns(struct rf_token *token)
 static const char *value_of(const char *word, const char *name, char separator)
 {
     const size_t size = strlen(name);
-    return strncmp(word, name, size) == 0 && word[size] == separator ? word + size + 1 : NULL;
+    return strncmp(word, name, size) == 0 && word[size] == separator ? word + size + 1 : nullptr;
 }
 
 static int parse_name(const char *word, struct rf_token *token, struct rf_error *err)
@@ -220,10 +220,10 @@ static int parse_name(const char *word, struct rf_token *token, struct rf_error 
 
 static int parse_hash(const char *word, struct rf_token *token, struct rf_error *err)
 {
-    const char *digits = word != NULL ? value_of(word, "sha256", ':') : NULL;
-    if (digits == NULL || strlen(digits) != 2 * sizeof(token->hash) ||
+    const char *digits = word != nullptr ? value_of(word, "sha256", ':') : nullptr;
+    if (digits == nullptr || strlen(digits) != 2 * sizeof(token->hash) ||
         strspn(digits, "0123456789abcdefABCDEF") != 2 * sizeof(token->hash) ||
-        OPENSSL_hexstr2buf_ex(token->hash, sizeof(token->hash), NULL, digits, '\0') != 1) {
+        OPENSSL_hexstr2buf_ex(token->hash, sizeof(token->hash), nullptr, digits, '\0') != 1) {
         return rf_error_set(err, -EINVAL,
                             "expected " HASH_PREFIX " and the 64 hexadecimal digits of the token's "
                             "hash after the name; regfast secure token writes such a line");
@@ -268,14 +268,14 @@ static int parse_grant(const char *word, struct rf_token *token, struct rf_error
 {
     const char *value;
     for (enum rf_grant grant = RF_GRANT_READ; grant <= RF_GRANT_OPERATE; grant++) {
-        if ((value = value_of(word, grant_names[grant], ':')) != NULL) {
+        if ((value = value_of(word, grant_names[grant], ':')) != nullptr) {
             return parse_pattern(grant, value, token, err);
         }
     }
-    if ((value = value_of(word, "members", '=')) != NULL) {
+    if ((value = value_of(word, "members", '=')) != nullptr) {
         return parse_limit("members", value, &token->quota.members, err);
     }
-    if ((value = value_of(word, "points", '=')) != NULL) {
+    if ((value = value_of(word, "points", '=')) != nullptr) {
         return parse_limit("points", value, &token->quota.points, err);
     }
     if (strcmp(word, "monitor") == 0) {
@@ -298,7 +298,7 @@ static int parse_line(char *line, struct rf_token *token, struct rf_error *err)
     token->quota = (struct rf_quota){UINT32_MAX, UINT32_MAX};
     if (code == 0 && rf_token_name_has_hash(token->name)) {
         token->quota = (struct rf_quota){RF_QUOTA_MEMBERS_DEFAULT, RF_QUOTA_POINTS_DEFAULT};
-        code = parse_hash(strtok_r(NULL, BLANKS, &rest), token, err);
+        code = parse_hash(strtok_r(nullptr, BLANKS, &rest), token, err);
     }
     const struct rf_pattern registries = {RF_SLICE(RF_REGISTRY_GROUP), false};
     if (code < 0) {
@@ -306,7 +306,7 @@ static int parse_line(char *line, struct rf_token *token, struct rf_error *err)
     }
     code = add_pattern(&token->patterns[RF_GRANT_READ], registries, err);
     const char *word;
-    while (code == 0 && (word = strtok_r(NULL, BLANKS, &rest)) != NULL && word[0] != '#') {
+    while (code == 0 && (word = strtok_r(nullptr, BLANKS, &rest)) != nullptr && word[0] != '#') {
         code = parse_grant(word, token, err);
     }
     return code;
@@ -314,10 +314,10 @@ static int parse_line(char *line, struct rf_token *token, struct rf_error *err)
 
 int rf_tokens_check_line(const char *line, struct rf_error *err)
 {
-    struct rf_token token = {0};
+    struct rf_token token = {};
     char *copy = strndup(line, strcspn(line, "\n"));
-    const int code =
-        copy != NULL ? parse_line(copy, &token, err) : rf_error_set(err, -ENOMEM, "out of memory");
+    const int code = copy != nullptr ? parse_line(copy, &token, err)
+                                     : rf_error_set(err, -ENOMEM, "out of memory");
     free_patterns(&token);
     free(copy);
     return code;
@@ -329,7 +329,7 @@ static int add_line(struct rf_tokens *tokens, char *line, unsigned number, struc
 {
     if ((tokens->count & (tokens->count - 1)) == 0) { /* doubles at each power of two */
         struct rf_token *lines = reallocarray(tokens->lines, 2 * tokens->count + 1, sizeof(*lines));
-        if (lines == NULL) {
+        if (lines == nullptr) {
             return rf_error_set(err, -ENOMEM, "out of memory");
         }
         tokens->lines = lines;
@@ -342,7 +342,7 @@ static int add_line(struct rf_tokens *tokens, char *line, unsigned number, struc
 static int parse_lines(struct rf_tokens *tokens, char *text, struct rf_error *err)
 {
     char *line;
-    for (unsigned number = 1; (line = strsep(&text, "\n")) != NULL; number++) {
+    for (unsigned number = 1; (line = strsep(&text, "\n")) != nullptr; number++) {
         line += strspn(line, BLANKS);
         const int code = *line == '\0' || *line == '#' ? 0 : add_line(tokens, line, number, err);
         if (code < 0) {
@@ -385,7 +385,7 @@ static int sort_lines(struct rf_tokens *tokens, struct rf_error *err)
 {
     struct rf_token *lines = tokens->lines;
     const struct rf_token **by_hash = calloc(tokens->count, sizeof(const struct rf_token *));
-    if (by_hash == NULL) {
+    if (by_hash == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory");
     }
     tokens->by_hash = by_hash;
@@ -412,7 +412,7 @@ static int sort_lines(struct rf_tokens *tokens, struct rf_error *err)
 static int set_digest(struct rf_tokens *tokens, struct rf_slice text, struct rf_error *err)
 {
     uint8_t hash[RF_TOKEN_HASH_SIZE];
-    if (EVP_Digest(text.data, text.size, hash, NULL, EVP_sha256(), NULL) != 1) {
+    if (EVP_Digest(text.data, text.size, hash, nullptr, EVP_sha256(), nullptr) != 1) {
         return rf_error_set(err, -ENOMEM, "out of memory");
     }
     for (size_t i = 0; i < sizeof(tokens->digest); i++) {
@@ -423,13 +423,13 @@ static int set_digest(struct rf_tokens *tokens, struct rf_slice text, struct rf_
 
 int rf_tokens_parse(struct rf_slice text, struct rf_tokens **ret_tokens, struct rf_error *err)
 {
-    if (memchr(text.data, '\0', text.size) != NULL) {
+    if (memchr(text.data, '\0', text.size) != nullptr) {
         return rf_error_set(err, -EINVAL, "not a text file");
     }
     struct rf_tokens *tokens = calloc(1, sizeof(*tokens));
     char *copy = strndup((const char *)text.data, text.size);
-    int code = tokens != NULL && copy != NULL ? parse_lines(tokens, copy, err)
-                                              : rf_error_set(err, -ENOMEM, "out of memory");
+    int code = tokens != nullptr && copy != nullptr ? parse_lines(tokens, copy, err)
+                                                    : rf_error_set(err, -ENOMEM, "out of memory");
     free(copy);
     if (code == 0 && tokens->count > 0) {
         code = sort_lines(tokens, err);
@@ -447,7 +447,7 @@ int rf_tokens_parse(struct rf_slice text, struct rf_tokens **ret_tokens, struct 
 
 int rf_tokens_load(const char *path, struct rf_tokens **ret_tokens, struct rf_error *err)
 {
-    struct rf_slice text = {0};
+    struct rf_slice text = {};
     int code = rf_text_file_read(path, RF_TOKENS_FILE_SIZE_MAX, &text, err);
     if (code >= 0) {
         code = rf_tokens_parse(text, ret_tokens, err);
@@ -464,7 +464,7 @@ struct rf_tokens *rf_tokens_share(struct rf_tokens *tokens)
 
 void rf_tokens_free(struct rf_tokens *tokens)
 {
-    if (tokens == NULL || atomic_fetch_sub(&tokens->other_owners_count, 1) > 0) {
+    if (tokens == nullptr || atomic_fetch_sub(&tokens->other_owners_count, 1) > 0) {
         return;
     }
     for (size_t i = 0; i < tokens->count; i++) {
@@ -489,16 +489,16 @@ const struct rf_token *rf_tokens_find(const struct rf_tokens *tokens,
                                       const uint8_t hash[RF_TOKEN_HASH_SIZE])
 {
     const struct rf_token *const *entry =
-        tokens->count == 0 ? NULL
+        tokens->count == 0 ? nullptr
                            : bsearch(hash, tokens->by_hash, tokens->hashes_count,
                                      sizeof(const struct rf_token *), compare_hash);
-    return entry != NULL ? *entry : NULL;
+    return entry != nullptr ? *entry : nullptr;
 }
 
 const struct rf_token *rf_tokens_named(const struct rf_tokens *tokens, const char *name)
 {
     return tokens->count == 0
-               ? NULL
+               ? nullptr
                : bsearch(name, tokens->lines, tokens->count, sizeof(*tokens->lines), compare_name);
 }
 
@@ -509,5 +509,5 @@ const struct rf_token *rf_tokens_anonymous(const struct rf_tokens *tokens)
 
 const struct rf_token *rf_tokens_dns(const struct rf_tokens *tokens)
 {
-    return tokens->dns != NULL ? tokens->dns : tokens->anonymous;
+    return tokens->dns != nullptr ? tokens->dns : tokens->anonymous;
 }

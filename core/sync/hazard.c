@@ -49,20 +49,20 @@ static void store_current(struct rf_hazard *hazard, struct rf_hazard_value *valu
 
 void rf_hazard_init(struct rf_hazard *hazard, struct rf_hazard_value *first)
 {
-    RF_ASSERT(first != NULL && first->free != NULL);
+    RF_ASSERT(first != nullptr && first->free != nullptr);
     /* ThreadSanitizer understands fenced atomics, but not membarrier. */
     hazard->is_fenced = RF_HAS_TSAN || !register_fences();
-    hazard->retired = NULL;
+    hazard->retired = nullptr;
     hazard->retired_count = 0;
-    first->next = NULL;
+    first->next = nullptr;
     first->is_kept = false;
-    atomic_init(&hazard->records, NULL);
+    atomic_init(&hazard->records, nullptr);
     atomic_init(&hazard->current, word_of(hazard, first));
 }
 
 void rf_hazard_force_fences(struct rf_hazard *hazard)
 {
-    RF_ASSERT(atomic_load_explicit(&hazard->records, memory_order_relaxed) == NULL);
+    RF_ASSERT(atomic_load_explicit(&hazard->records, memory_order_relaxed) == nullptr);
     hazard->is_fenced = true;
     store_current(hazard, rf_hazard_current(hazard));
 }
@@ -80,7 +80,7 @@ static void begin_fencing(struct rf_hazard *hazard)
     hazard->is_fenced = true;
     store_current(hazard, current);
     current->is_kept = true;
-    for (struct rf_hazard_value *value = hazard->retired; value != NULL; value = value->next) {
+    for (struct rf_hazard_value *value = hazard->retired; value != nullptr; value = value->next) {
         value->is_kept = true;
     }
 }
@@ -88,8 +88,8 @@ static void begin_fencing(struct rf_hazard *hazard)
 void rf_hazard_publish(struct rf_hazard *hazard, struct rf_hazard_value *next)
 {
     struct rf_hazard_value *before = rf_hazard_current(hazard);
-    RF_ASSERT(next != NULL && next->free != NULL && next != before);
-    next->next = NULL;
+    RF_ASSERT(next != nullptr && next->free != nullptr && next != before);
+    next->next = nullptr;
     next->is_kept = false;
     store_current(hazard, next);
     before->next = hazard->retired;
@@ -105,7 +105,7 @@ static bool is_held(const struct rf_hazard *hazard, const struct rf_hazard_value
 {
     for (const struct rf_hazard_record *record =
              atomic_load_explicit(&hazard->records, memory_order_seq_cst);
-         record != NULL; record = record->next) {
+         record != nullptr; record = record->next) {
         if (atomic_load_explicit(&record->held, memory_order_seq_cst) == (uintptr_t)value) {
             return true;
         }
@@ -116,7 +116,7 @@ static bool is_held(const struct rf_hazard *hazard, const struct rf_hazard_value
 bool rf_hazard_reclaim(struct rf_hazard *hazard)
 {
     bool is_waiting = false;
-    for (struct rf_hazard_value **at = &hazard->retired; *at != NULL;) {
+    for (struct rf_hazard_value **at = &hazard->retired; *at != nullptr;) {
         struct rf_hazard_value *value = *at;
         if (value->is_kept || is_held(hazard, value)) {
             is_waiting |= !value->is_kept;
@@ -127,14 +127,14 @@ bool rf_hazard_reclaim(struct rf_hazard *hazard)
             value->free(value);
         }
     }
-    RF_ASSERT((hazard->retired == NULL) == (hazard->retired_count == 0));
+    RF_ASSERT((hazard->retired == nullptr) == (hazard->retired_count == 0));
     return is_waiting;
 }
 
 static void free_all(struct rf_hazard_value *value)
 {
-    struct rf_hazard_value *next = NULL;
-    for (; value != NULL; value = next) {
+    struct rf_hazard_value *next = nullptr;
+    for (; value != nullptr; value = next) {
         next = value->next;
         value->free(value);
     }
@@ -142,10 +142,10 @@ static void free_all(struct rf_hazard_value *value)
 
 void rf_hazard_fini(struct rf_hazard *hazard)
 {
-    struct rf_hazard_record *next = NULL;
+    struct rf_hazard_record *next = nullptr;
     for (struct rf_hazard_record *record =
              atomic_load_explicit(&hazard->records, memory_order_acquire);
-         record != NULL; record = next) {
+         record != nullptr; record = next) {
         next = record->next;
         /* Orders the reads of the last section before the frees. */
         (void)atomic_load_explicit(&record->held, memory_order_acquire);
@@ -161,7 +161,7 @@ void rf_hazard_fini(struct rf_hazard *hazard)
 struct rf_hazard_record *rf_hazard_record_acquire(struct rf_hazard *hazard)
 {
     struct rf_hazard_record *record = atomic_load_explicit(&hazard->records, memory_order_acquire);
-    for (; record != NULL; record = record->next) {
+    for (; record != nullptr; record = record->next) {
         if (!atomic_load_explicit(&record->is_taken, memory_order_relaxed) &&
             !atomic_exchange_explicit(&record->is_taken, true, memory_order_acquire)) {
             record->process = getpid();
@@ -169,8 +169,8 @@ struct rf_hazard_record *rf_hazard_record_acquire(struct rf_hazard *hazard)
         }
     }
     record = aligned_alloc(alignof(struct rf_hazard_record), sizeof(*record));
-    if (record == NULL) {
-        return NULL;
+    if (record == nullptr) {
+        return nullptr;
     }
     atomic_init(&record->held, 0);
     atomic_init(&record->is_taken, true);

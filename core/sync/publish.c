@@ -46,10 +46,10 @@ static_assert(offsetof(struct rf_publisher, epoch) + sizeof(ck_epoch_t) <= CK_MD
 
 void rf_publisher_init(struct rf_publisher *publisher, struct rf_published *first)
 {
-    RF_ASSERT(first != NULL && first->free != NULL);
+    RF_ASSERT(first != nullptr && first->free != nullptr);
     memset(publisher, 0, sizeof(*publisher));
     ck_epoch_init(&publisher->epoch);
-    ck_epoch_register(&publisher->epoch, &publisher->record, NULL);
+    ck_epoch_register(&publisher->epoch, &publisher->record, nullptr);
     first->magic = magic_live;
     atomic_init(&publisher->current, first);
     atomic_init(&publisher->expires_ns, UINT64_MAX);
@@ -58,13 +58,13 @@ void rf_publisher_init(struct rf_publisher *publisher, struct rf_published *firs
 /* Never called: rf_publisher_reclaim collects retired values with ck_epoch_poll_deferred. */
 static void dispatch_unexpectedly(ck_epoch_entry_t *entry)
 {
-    RF_ASSERT(entry == NULL);
+    RF_ASSERT(entry == nullptr);
 }
 
 void rf_publish(struct rf_publisher *publisher, struct rf_published *next)
 {
     struct rf_published *before = rf_publisher_current(publisher);
-    RF_ASSERT(next != NULL && next->free != NULL && next != before);
+    RF_ASSERT(next != nullptr && next->free != nullptr && next != before);
     next->magic = magic_live;
     atomic_store_explicit(&publisher->current, next, memory_order_release);
     ck_epoch_call(&publisher->record, &before->entry, dispatch_unexpectedly);
@@ -95,8 +95,8 @@ bool rf_publisher_reclaim(struct rf_publisher *publisher)
             break;
         }
         TSAN_ACQUIRE(&publisher->record);
-        ck_stack_entry_t *next = NULL;
-        for (ck_stack_entry_t *at = CK_STACK_FIRST(&deferred); at != NULL; at = next) {
+        ck_stack_entry_t *next = nullptr;
+        for (ck_stack_entry_t *at = CK_STACK_FIRST(&deferred); at != nullptr; at = next) {
             next = CK_STACK_NEXT(at);
             RF_ASSERT(publisher->retired_count > 0);
             publisher->retired_count--;
@@ -117,9 +117,10 @@ void rf_publisher_fini(struct rf_publisher *publisher)
     RF_ASSERT(!is_waiting); /* a reader is still in a section */
     TSAN_ACQUIRE(&publisher->record);
     free_value(rf_publisher_current(publisher));
-    atomic_store_explicit(&publisher->current, NULL, memory_order_relaxed);
-    ck_stack_entry_t *next = NULL;
-    for (ck_stack_entry_t *at = CK_STACK_FIRST(&publisher->epoch.records); at != NULL; at = next) {
+    atomic_store_explicit(&publisher->current, nullptr, memory_order_relaxed);
+    ck_stack_entry_t *next = nullptr;
+    for (ck_stack_entry_t *at = CK_STACK_FIRST(&publisher->epoch.records); at != nullptr;
+         at = next) {
         next = CK_STACK_NEXT(at);
         struct ck_epoch_record *record = record_of(at);
         if (record != &publisher->record) {
@@ -131,15 +132,15 @@ void rf_publisher_fini(struct rf_publisher *publisher)
 
 int rf_reader_init(struct rf_reader *reader, struct rf_publisher *publisher)
 {
-    ck_epoch_record_t *record = ck_epoch_recycle(&publisher->epoch, NULL);
-    if (record != NULL) {
+    ck_epoch_record_t *record = ck_epoch_recycle(&publisher->epoch, nullptr);
+    if (record != nullptr) {
         TSAN_ACQUIRE(record);
     } else {
         record = aligned_alloc(_Alignof(ck_epoch_record_t), sizeof(*record));
-        if (record == NULL) {
+        if (record == nullptr) {
             return -ENOMEM;
         }
-        ck_epoch_register(&publisher->epoch, record, NULL);
+        ck_epoch_register(&publisher->epoch, record, nullptr);
         TSAN_RELEASE(record);
     }
     *reader = (struct rf_reader){.publisher = publisher, .record = record};
@@ -148,18 +149,18 @@ int rf_reader_init(struct rf_reader *reader, struct rf_publisher *publisher)
 
 void rf_reader_fini(struct rf_reader *reader)
 {
-    if (reader->publisher != NULL) {
-        RF_ASSERT(reader->seen == NULL);
+    if (reader->publisher != nullptr) {
+        RF_ASSERT(reader->seen == nullptr);
         TSAN_RELEASE(reader->record);
         ck_epoch_unregister(reader->record);
-        *reader = (struct rf_reader){0};
+        *reader = (struct rf_reader){};
     }
 }
 
 const struct rf_published *rf_reader_enter(struct rf_reader *reader)
 {
-    RF_ASSERT(reader->seen == NULL);
-    ck_epoch_begin(reader->record, NULL);
+    RF_ASSERT(reader->seen == nullptr);
+    ck_epoch_begin(reader->record, nullptr);
     /* A section must not load a pointer older than its epoch. The fence is needed where loads
      * can be reordered; on x86 it compiles to nothing. */
     ck_pr_fence_load();
@@ -169,13 +170,13 @@ const struct rf_published *rf_reader_enter(struct rf_reader *reader)
 
 void rf_reader_leave(struct rf_reader *reader)
 {
-    RF_ASSERT(reader->seen != NULL);
+    RF_ASSERT(reader->seen != nullptr);
 #ifdef RF_DEBUG
     RF_ASSERT(reader->seen->magic == magic_live); /* detects a premature free */
 #endif
-    reader->seen = NULL;
+    reader->seen = nullptr;
     TSAN_RELEASE(&reader->publisher->record);
-    (void)ck_epoch_end(reader->record, NULL); /* sections do not nest */
+    (void)ck_epoch_end(reader->record, nullptr); /* sections do not nest */
 }
 
 void rf_reader_wait(struct rf_reader *reader, uint64_t expires_ns)

@@ -37,7 +37,7 @@ int rf_queue_new(size_t capacity, struct rf_queue **ret_queue, struct rf_error *
     }
     struct rf_queue *queue = aligned_alloc(LINE_SIZE, sizeof(*queue));
     void **slots = calloc(capacity, sizeof(slots[0]));
-    if (queue == NULL || slots == NULL) {
+    if (queue == nullptr || slots == nullptr) {
         free(queue);
         free(slots);
         return rf_error_set(err, -ENOMEM, "queue of %zu items", capacity);
@@ -49,7 +49,7 @@ int rf_queue_new(size_t capacity, struct rf_queue **ret_queue, struct rf_error *
 
 void rf_queue_free(struct rf_queue *queue)
 {
-    if (queue != NULL) {
+    if (queue != nullptr) {
         free(queue->slots);
         free(queue);
     }
@@ -57,7 +57,7 @@ void rf_queue_free(struct rf_queue *queue)
 
 bool rf_queue_push(struct rf_queue *queue, void *item)
 {
-    RF_ASSERT(item != NULL);
+    RF_ASSERT(item != nullptr);
     const uint64_t head = atomic_load_explicit(&queue->head, memory_order_relaxed);
     if (head - queue->tail_seen == queue->capacity) {
         queue->tail_seen = atomic_load_explicit(&queue->tail, memory_order_acquire);
@@ -76,7 +76,7 @@ void *rf_queue_pop(struct rf_queue *queue)
     if (tail == queue->head_seen) {
         queue->head_seen = atomic_load_explicit(&queue->head, memory_order_acquire);
         if (tail == queue->head_seen) {
-            return NULL;
+            return nullptr;
         }
     }
     RF_ASSERT(queue->head_seen - tail <= queue->capacity);

@@ -36,7 +36,7 @@ static const struct scheme *find_scheme(const char *text)
             return &schemes[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Other bytes could inject headers or a second request. */
@@ -63,7 +63,7 @@ static int parse_url(const char *url, uint16_t port_default, struct rf_check_tar
         return rf_error_set(err, -EINVAL, "write spaces and special characters as %%XX");
     }
     if (authority_size == 0 || authority_size >= sizeof(authority) ||
-        memchr(rest, '@', authority_size) != NULL) {
+        memchr(rest, '@', authority_size) != nullptr) {
         return rf_error_set(err, -EINVAL, "expected HOST:PORT after %.*s", (int)(rest - url), url);
     }
     if (1 + path_size > RF_CHECK_PATH_SIZE_MAX) {
@@ -81,7 +81,7 @@ int rf_check_target_parse(const char *text, const struct rf_host_port *service,
     struct rf_check_target target = {.kind = RF_CHECK_TCP, .address = *service};
     int code = 0;
     const struct scheme *scheme = find_scheme(text);
-    if (scheme != NULL) {
+    if (scheme != nullptr) {
         target.kind = scheme->kind;
         target.has_tls = scheme->has_tls;
         code = parse_url(text, scheme->port != 0 ? scheme->port : service->port, &target, err);

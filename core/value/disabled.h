@@ -50,9 +50,9 @@ static inline uint32_t rf_disabled_count(const char *set, uint32_t points_count)
 static inline bool rf_disabled_is_valid(const char *set)
 {
     const struct rf_slice digits = rf_slice_text(set);
-    return set == NULL || (digits.size >= 1 && digits.size <= RF_DISABLED_SIZE_MAX &&
-                           strspn(set, RF_DISABLED_DIGITS) == digits.size &&
-                           set[digits.size - 1] != '0' && !rf_disabled_has(digits, 0));
+    return set == nullptr || (digits.size >= 1 && digits.size <= RF_DISABLED_SIZE_MAX &&
+                              strspn(set, RF_DISABLED_DIGITS) == digits.size &&
+                              set[digits.size - 1] != '0' && !rf_disabled_has(digits, 0));
 }
 
 /* Adds a point, 1..RF_DISABLED_POINTS_MAX - 1, or removes it. Here the empty set is "". */

@@ -16,7 +16,7 @@ bool rf_field_set_named(const struct rf_field *field, void *object, struct rf_sl
 
 bool rf_field_is_set(const struct rf_field *field, const void *object)
 {
-    return rf_field_is_string(field) ? rf_field_text(field, object) != NULL
+    return rf_field_is_string(field) ? rf_field_text(field, object) != nullptr
                                      : rf_field_number(field, object) != 0;
 }
 

@@ -38,8 +38,8 @@ struct rf_field {
 };
 
 /* Loops over the rows of a table that have all the bits of `wanted`. */
-#define RF_FIELD_EACH(field, table, wanted)                                        \
-    for (const struct rf_field *field = (table); (field)->name != NULL; (field)++) \
+#define RF_FIELD_EACH(field, table, wanted)                                           \
+    for (const struct rf_field *field = (table); (field)->name != nullptr; (field)++) \
         if (((field)->uses & (wanted)) == (wanted))
 
 static inline bool rf_field_is_string(const struct rf_field *field)

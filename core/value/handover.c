@@ -10,7 +10,7 @@ const char *rf_handover_problem_name(enum rf_handover_problem problem)
     static const char *const names[] = {[RF_HANDOVER_KEYS_LOST] = "keys_lost",
                                         [RF_HANDOVER_STUCK_MOVE] = "stuck_move",
                                         [RF_HANDOVER_CANNOT_RECEIVE] = "cannot_receive",
-                                        [RF_HANDOVER_NO_PROBLEM] = NULL};
+                                        [RF_HANDOVER_NO_PROBLEM] = nullptr};
     return names[problem];
 }
 
@@ -23,7 +23,7 @@ bool rf_handover_text_is_loss(struct rf_slice text)
 enum rf_handover_stage rf_member_handover_stage(const struct rf_member *member)
 {
     const struct rf_slice status = rf_meta_handover_status(member->meta);
-    if (status.data == NULL) {
+    if (status.data == nullptr) {
         return RF_STAGE_PLAIN;
     }
     return rf_slice_equal_text(status, RF_HANDOVER_JOINING) ? RF_STAGE_JOINING : RF_STAGE_JOINED;

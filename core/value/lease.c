@@ -29,7 +29,7 @@ const struct rf_field rf_lease_fields[] = {
     FIELD("points", points, U32, .uses = RF_FIELD_STORED),
     FIELD("numbered", is_numbered, FLAG, .uses = RF_FIELD_STORED),
     FIELD("awaits_check", awaits_check, FLAG, .uses = 0),
-    {0},
+    {},
 };
 
 static_assert(sizeof(rf_lease_fields) / sizeof(rf_lease_fields[0]) <= RF_FIELDS_MAX, "raise it");

@@ -37,8 +37,8 @@ static bool is_name(const char *text)
 
 bool rf_mark_is_valid(const struct rf_mark *mark)
 {
-    if (!is_name(mark->group) || (mark->reason != NULL && !is_name(mark->reason)) ||
-        (mark->key != NULL && !is_name(mark->key))) {
+    if (!is_name(mark->group) || (mark->reason != nullptr && !is_name(mark->reason)) ||
+        (mark->key != nullptr && !is_name(mark->key))) {
         return false;
     }
     switch (mark->kind) {
@@ -67,17 +67,17 @@ int rf_mark_compare(const struct rf_mark *a, const struct rf_mark *b)
     if (order != 0) {
         return order;
     }
-    return strcmp(a->reason != NULL ? a->reason : "", b->reason != NULL ? b->reason : "");
+    return strcmp(a->reason != nullptr ? a->reason : "", b->reason != nullptr ? b->reason : "");
 }
 
 struct rf_mark rf_mark_update(const struct rf_mark *old, const struct rf_mark *requested,
                               uint64_t now_ms)
 {
     struct rf_mark next = *requested;
-    const bool is_repeated = old != NULL && !old->is_lifted && !next.is_lifted &&
+    const bool is_repeated = old != nullptr && !old->is_lifted && !next.is_lifted &&
                              old->weight == next.weight && strcmp(old->id, next.id) == 0;
     next.since_ms = is_repeated ? old->since_ms : now_ms;
-    if (is_repeated && next.reason == NULL) {
+    if (is_repeated && next.reason == nullptr) {
         next.reason = old->reason;
     }
     return next;

@@ -8,7 +8,7 @@
 #include "core/base/text.h"
 #include "core/value/meta.h"
 
-const struct rf_field rf_member_fields[] = {RF_MEMBER_FIELDS, {0}};
+const struct rf_field rf_member_fields[] = {RF_MEMBER_FIELDS, {}};
 
 const char *const rf_member_state_names[] = {"alive", "leaving", "left", "failed", "draining"};
 const char *const rf_member_reason_names[] = {"registered", "replaced",     "recovered",
@@ -48,7 +48,7 @@ bool rf_member_tag_is_reserved(struct rf_slice name)
         "replicas",           "weight",         RF_CHECK_TAG, RF_CHECK_OUTPUT_TAG,
         RF_CHECK_FAILURE_TAG, RF_PLACEMENT_TAG, RF_PEER_TAG};
     RF_FIELD_EACH(field, rf_member_fields, 0) {
-        if (field->tag != NULL && rf_slice_equal_text(name, field->tag)) {
+        if (field->tag != nullptr && rf_slice_equal_text(name, field->tag)) {
             return true;
         }
     }
@@ -74,7 +74,7 @@ bool rf_member_is_equal(const struct rf_member *a, const struct rf_member *b)
 
 bool rf_member_is_report(const struct rf_member *before, const struct rf_member *after)
 {
-    if (before == NULL || after == NULL || before->load == after->load) {
+    if (before == nullptr || after == nullptr || before->load == after->load) {
         return false;
     }
     struct rf_member reported = *before;
@@ -95,7 +95,7 @@ static int check_name(const char *what, const char *id, const char *name, struct
 {
     char id_quoted[RF_QUOTE_SIZE];
     char name_quoted[RF_QUOTE_SIZE];
-    if (name == NULL) {
+    if (name == nullptr) {
         return rf_error_set(err, -EINVAL, "member %s: no %s", rf_text_quote(id, id_quoted), what);
     }
     const size_t size = strlen(name);
@@ -161,7 +161,7 @@ bool rf_member_parse_number(const char *text, uint32_t *ret_number)
     if (text[0] == '\0' || text[strspn(text, "0123456789")] != '\0') {
         return false;
     }
-    const unsigned long long number = strtoull(text, NULL, 10); /* it saturates too */
+    const unsigned long long number = strtoull(text, nullptr, 10); /* it saturates too */
     *ret_number = number < UINT32_MAX ? (uint32_t)number : UINT32_MAX;
     return true;
 }

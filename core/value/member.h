@@ -349,7 +349,7 @@ static inline bool rf_member_is_in_ring(const struct rf_member *member)
 /* Whether the member has "exceptions", which make its ring differ from the plain placement. */
 static inline bool rf_member_has_exceptions(const struct rf_member *member)
 {
-    return member->disabled_points != NULL || member->pins != NULL;
+    return member->disabled_points != nullptr || member->pins != nullptr;
 }
 
 /*

@@ -27,7 +27,7 @@ RF_NODISCARD int rf_member_filter_add_states(struct rf_member_filter *filter, st
 /* Whether it selects by state or metadata. */
 static inline bool rf_member_filter_is_set(const struct rf_member_filter *filter)
 {
-    return filter->states != 0 || filter->meta != NULL;
+    return filter->states != 0 || filter->meta != nullptr;
 }
 
 /* Reads only the member's state, health, reason and metadata. Cost: O(size of its metadata). */

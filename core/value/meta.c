@@ -53,7 +53,7 @@ int rf_meta_pair_check(struct rf_meta_pair pair, struct rf_error *err)
         return rf_error_set(err, -EINVAL, "meta: the key of the value %s is empty",
                             QUOTED(pair.value));
     }
-    if (!is_valid_text(pair.key) || memchr(pair.key.data, '=', pair.key.size) != NULL) {
+    if (!is_valid_text(pair.key) || memchr(pair.key.data, '=', pair.key.size) != nullptr) {
         return rf_error_set(err, -EINVAL,
                             "meta: key %s: expected UTF-8 without '=' and control characters",
                             QUOTED(pair.key));
@@ -78,7 +78,7 @@ static int check_unreserved(struct rf_meta_pair pair, struct rf_error *err)
 int rf_meta_pair_parse(const char *text, struct rf_meta_pair *ret_pair, struct rf_error *err)
 {
     const char *equals = strchr(text, '=');
-    if (equals == NULL) {
+    if (equals == nullptr) {
         return rf_error_set(err, -EINVAL, "meta %s: expected KEY=VALUE", RF_QUOTED(text));
     }
     *ret_pair = (struct rf_meta_pair){.key = rf_slice(text, (size_t)(equals - text)),
@@ -140,15 +140,15 @@ int rf_meta_build(struct rf_meta_pair *pairs, size_t count, char buffer[RF_META_
         at = append(append(at, pairs[i].key, '='), pairs[i].value, '\n');
     }
     *at = '\0';
-    *ret_meta = count == 0 ? NULL : buffer;
+    *ret_meta = count == 0 ? nullptr : buffer;
     return 0;
 }
 
 bool rf_meta_next(const char **at, struct rf_meta_pair *ret_pair)
 {
-    const char *equals = *at == NULL ? NULL : strchr(*at, '=');
-    const char *end = equals == NULL ? NULL : strchr(equals, '\n');
-    if (end == NULL) {
+    const char *equals = *at == nullptr ? nullptr : strchr(*at, '=');
+    const char *end = equals == nullptr ? nullptr : strchr(equals, '\n');
+    if (end == nullptr) {
         return false;
     }
     *ret_pair = (struct rf_meta_pair){.key = rf_slice(*at, (size_t)(equals - *at)),
@@ -164,7 +164,7 @@ struct rf_slice rf_meta_value(const char *meta, const char *key)
             return pair.value;
         }
     }
-    return (struct rf_slice){0};
+    return (struct rf_slice){};
 }
 
 struct rf_slice rf_meta_handover_status(const char *meta)
@@ -249,7 +249,7 @@ static int add_pairs(const char *meta, const struct rf_meta_pair *added, size_t 
     char copy[RF_META_TEXT_SIZE];
     struct rf_meta_pair pairs[RF_META_PAIRS_MAX + ADDED_PAIRS_MAX]; /* rf_meta_build limits them */
     size_t count = 0;
-    (void)snprintf(copy, sizeof(copy), "%s", meta != NULL ? meta : "");
+    (void)snprintf(copy, sizeof(copy), "%s", meta != nullptr ? meta : "");
     for (const char *at = copy; rf_meta_next(&at, &pairs[count]); count++) {
         if (check_unreserved(pairs[count], err) < 0) {
             return -EINVAL;
@@ -269,7 +269,7 @@ const char *rf_meta_add_optional(const char *meta, const char *key, const char *
     }
     char text[RF_META_TEXT_SIZE];
     const char *built;
-    if (value[0] == '\0' || rf_meta_build(pairs, count, text, &built, NULL) < 0) {
+    if (value[0] == '\0' || rf_meta_build(pairs, count, text, &built, nullptr) < 0) {
         return meta;
     }
     return strcpy(buffer, text);
@@ -295,18 +295,18 @@ int rf_meta_add_handover(const char *meta, int32_t next_weight, const char *stat
         pairs[count++] =
             (struct rf_meta_pair){rf_slice_text(RF_NEXT_WEIGHT_KEY), rf_slice_text(number)};
     }
-    if (status != NULL) {
+    if (status != nullptr) {
         pairs[count++] =
             (struct rf_meta_pair){rf_slice_text(RF_HANDOVER_KEY), rf_slice_text(status)};
     }
-    if (problem != NULL) {
+    if (problem != nullptr) {
         pairs[count++] =
             (struct rf_meta_pair){rf_slice_text(RF_HANDOVER_PROBLEM_KEY), rf_slice_text(problem)};
     }
     const int code = add_pairs(meta, pairs, count, buffer, ret_meta, err);
     return code < 0 ? rf_error_prefix(err, code,
-                                      status != NULL ? "with the exclusive handover"
-                                                     : "with the next weight")
+                                      status != nullptr ? "with the exclusive handover"
+                                                        : "with the next weight")
                     : 0;
 }
 
@@ -332,12 +332,12 @@ int rf_meta_add_exclusive(const char *meta, bool has_secret, char buffer[RF_META
 int rf_meta_add_next_weight(const char *meta, int32_t next_weight, char buffer[RF_META_TEXT_SIZE],
                             const char **ret_meta, struct rf_error *err)
 {
-    return rf_meta_add_handover(meta, next_weight, NULL, NULL, buffer, ret_meta, err);
+    return rf_meta_add_handover(meta, next_weight, nullptr, nullptr, buffer, ret_meta, err);
 }
 
 int rf_meta_check(const char *meta, struct rf_error *err)
 {
-    struct rf_meta_pair previous = {0};
+    struct rf_meta_pair previous = {};
     struct rf_meta_pair pair;
     const char *at = meta;
     size_t count = 0;
@@ -352,9 +352,9 @@ int rf_meta_check(const char *meta, struct rf_error *err)
         }
         previous = pair;
     }
-    if (meta != NULL && (count == 0 || *at != '\0')) {
+    if (meta != nullptr && (count == 0 || *at != '\0')) {
         return rf_error_set(err, -EINVAL, "meta %s: expected KEY=VALUE and a newline",
                             RF_QUOTED(at));
     }
-    return meta == NULL ? 0 : check_limits(count, (size_t)(at - meta) - 2 * count, err);
+    return meta == nullptr ? 0 : check_limits(count, (size_t)(at - meta) - 2 * count, err);
 }

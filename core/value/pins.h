@@ -21,7 +21,7 @@ enum {
 
 static inline size_t rf_pins_count(const char *pins)
 {
-    return pins != NULL ? strlen(pins) / RF_PIN_DIGITS : 0;
+    return pins != nullptr ? strlen(pins) / RF_PIN_DIGITS : 0;
 }
 
 /* `index` is below the count. */

@@ -33,8 +33,8 @@ static struct header *header_of(const struct rf_member *record)
 static void *allocate(size_t size, bool is_derived)
 {
     struct header *header = malloc(sizeof(*header) + size);
-    if (header == NULL) {
-        return NULL;
+    if (header == nullptr) {
+        return nullptr;
     }
     atomic_init(&header->refs, 1);
     header->size = (sizeof(*header) + size) & INT32_MAX;
@@ -46,8 +46,8 @@ const struct rf_member *rf_record_new_of(const struct rf_field *table, const voi
                                          size_t size)
 {
     void *record = allocate(size + rf_fields_size(table, object), false);
-    if (record == NULL) {
-        return NULL;
+    if (record == nullptr) {
+        return nullptr;
     }
     memcpy(record, object, size);
     char *at = (char *)record + size;
@@ -73,7 +73,7 @@ static const char *find_text(const struct rf_member *original, const char *text)
             return rf_field_text(field, original);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct rf_member *rf_record_derive(const struct rf_member *from,
@@ -84,19 +84,19 @@ const struct rf_member *rf_record_derive(const struct rf_member *from,
     }
     const struct rf_member *original = original_of(from);
     struct rf_member shared = *wanted;
-    struct rf_member own = {0}; /* the strings to copy */
+    struct rf_member own = {}; /* the strings to copy */
     RF_FIELD_EACH(field, rf_member_fields, 0) {
         if (rf_field_is_string(field)) {
             const char *text = rf_field_text(field, wanted);
             const char *found = find_text(original, text);
             rf_field_set_text(field, &shared, found);
-            rf_field_set_text(field, &own, found == NULL ? text : NULL);
+            rf_field_set_text(field, &own, found == nullptr ? text : nullptr);
         }
     }
     struct derived *record =
         allocate(sizeof(*record) + rf_fields_size(rf_member_fields, &own), true);
-    if (record == NULL) {
-        return NULL;
+    if (record == nullptr) {
+        return nullptr;
     }
     *record = (struct derived){.member = shared, .original = rf_record_retain(original)};
     char *at = (char *)(record + 1);
@@ -110,7 +110,7 @@ const struct rf_member *rf_record_derive(const struct rf_member *from,
 
 const struct rf_member *rf_record_retain(const struct rf_member *record)
 {
-    if (record != NULL) {
+    if (record != nullptr) {
         atomic_fetch_add_explicit(&header_of(record)->refs, 1, memory_order_relaxed);
     }
     return record;
@@ -118,12 +118,12 @@ const struct rf_member *rf_record_retain(const struct rf_member *record)
 
 void rf_record_release(const struct rf_member *record)
 {
-    while (record != NULL) {
+    while (record != nullptr) {
         struct header *header = header_of(record);
         if (atomic_fetch_sub_explicit(&header->refs, 1, memory_order_acq_rel) != 1) {
             return;
         }
-        record = header->is_derived ? original_of(record) : NULL;
+        record = header->is_derived ? original_of(record) : nullptr;
         rf_poison(header, header->size);
         free(header);
     }

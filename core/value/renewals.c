@@ -46,7 +46,7 @@ struct rf_delegation {
 struct rf_delegation *rf_delegation_new(uint64_t version, struct rf_renewal last)
 {
     struct rf_delegation *delegation = malloc(sizeof(*delegation));
-    if (delegation != NULL) {
+    if (delegation != nullptr) {
         atomic_init(&delegation->sequence, last.sequence);
         atomic_init(&delegation->renewed_ns, last.time_ns);
         atomic_init(&delegation->refs, 2);
@@ -57,7 +57,7 @@ struct rf_delegation *rf_delegation_new(uint64_t version, struct rf_renewal last
 
 void rf_delegation_release(struct rf_delegation *delegation)
 {
-    if (delegation != NULL && atomic_fetch_sub(&delegation->refs, 1) == 1) {
+    if (delegation != nullptr && atomic_fetch_sub(&delegation->refs, 1) == 1) {
         free(delegation);
     }
 }

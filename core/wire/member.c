@@ -30,7 +30,7 @@ struct reader {
 /* Reads a little-endian number of 1..8 bytes. Returns 0 after a failure. */
 static uint64_t take_number(struct reader *reader, size_t size)
 {
-    uint8_t bytes[8] = {0};
+    uint8_t bytes[8] = {};
     reader->has_failed |= reader->rest.size < size;
     if (!reader->has_failed) {
         memcpy(bytes, reader->rest.data, size);
@@ -43,9 +43,9 @@ static uint64_t take_number(struct reader *reader, size_t size)
 static const char *take_text(struct reader *reader, size_t size)
 {
     const struct rf_slice rest = reader->rest;
-    reader->has_failed |= size > rest.size || (size > 0 && memchr(rest.data, 0, size) != NULL);
+    reader->has_failed |= size > rest.size || (size > 0 && memchr(rest.data, 0, size) != nullptr);
     if (reader->has_failed || size == 0) {
-        return NULL;
+        return nullptr;
     }
     char *text = memcpy(reader->texts, rest.data, size);
     text[size] = '\0';
@@ -75,7 +75,7 @@ static uint8_t *put_number(uint8_t *at, uint64_t number, size_t size)
 /* Writes a string after its length, which has `length_size` bytes. NULL is empty. */
 static uint8_t *put_text(uint8_t *at, const char *text, size_t length_size)
 {
-    const size_t size = text == NULL ? 0 : strlen(text);
+    const size_t size = text == nullptr ? 0 : strlen(text);
     RF_ASSERT(size <= (length_size == 1 ? RF_NAME_SIZE_MAX : RF_META_TEXT_SIZE - 1));
     at = put_number(at, size, length_size);
     return size == 0 ? at : mempcpy(at, text, size);
@@ -85,7 +85,7 @@ static uint8_t *put_text(uint8_t *at, const char *text, size_t length_size)
 
 static bool has_load_fields(const struct rf_member *member)
 {
-    return member->load != 0 || member->disabled_points != NULL;
+    return member->load != 0 || member->disabled_points != nullptr;
 }
 
 /* These two are the same in REGISTER. */
@@ -147,7 +147,7 @@ size_t rf_wire_member_encode(uint8_t out[RF_WIRE_MEMBER_SIZE_MAX], const struct 
     at = put_text(at, member->output, 1);
     at = put_text(at, member->meta, 2);
     at = put_number(at, member->failure, 1);
-    if (member->marked_weight != 0 || member->pins != NULL || has_load_fields(member)) {
+    if (member->marked_weight != 0 || member->pins != nullptr || has_load_fields(member)) {
         at = put_marks(at, member);
     }
     if (has_load_fields(member)) {

@@ -40,7 +40,7 @@ void rf_wire_owner_short_init(struct rf_wire_owner_short *owner, const char *id,
 {
     size_t id_size = strlen(id);
     size_t addr_size = strlen(addr);
-    *owner = (struct rf_wire_owner_short){0};
+    *owner = (struct rf_wire_owner_short){};
     size_t size = 1 + id_size + addr_size;
     if (size <= sizeof(owner->bytes)) {
         owner->size = (uint16_t)size;
@@ -172,7 +172,7 @@ int rf_wire_watch_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t ou
 static uint8_t *grow(struct rf_wire_list *list, size_t entry_size)
 {
     if (list->count == list->count_max || entry_size > list->size_max - list->size) {
-        return NULL;
+        return nullptr;
     }
     uint8_t *at = list->frame + list->size;
     list->size += entry_size;
@@ -183,7 +183,7 @@ static uint8_t *grow(struct rf_wire_list *list, size_t entry_size)
 int rf_wire_owners_reply_add(struct rf_wire_list *list, const struct rf_wire_owner *owner)
 {
     uint8_t *at = grow(list, 2 + owner->id.size + owner->addr.size);
-    if (at == NULL) {
+    if (at == nullptr) {
         return -ENOBUFS;
     }
     (void)put_name(put_name(at, owner->id), owner->addr);
@@ -203,7 +203,7 @@ static void load_group_tail(const uint8_t *at, struct rf_wire_group *group)
 static int add_bytes(struct rf_wire_list *list, const uint8_t *bytes, size_t size)
 {
     uint8_t *at = grow(list, size);
-    if (at == NULL) {
+    if (at == nullptr) {
         return -ENOBUFS;
     }
     memcpy(at, bytes, size);
@@ -226,7 +226,7 @@ int rf_wire_watch_reply_add_member(struct rf_wire_list *list, const struct rf_me
 int rf_wire_watch_reply_add_removed(struct rf_wire_list *list, struct rf_slice id)
 {
     uint8_t *at = grow(list, 2 + id.size);
-    if (at == NULL) {
+    if (at == nullptr) {
         return -ENOBUFS;
     }
     at[0] = CHANGE_REMOVED;
@@ -237,7 +237,7 @@ int rf_wire_watch_reply_add_removed(struct rf_wire_list *list, struct rf_slice i
 int rf_wire_groups_reply_add(struct rf_wire_list *list, const struct rf_wire_group *group)
 {
     uint8_t *at = grow(list, 1 + group->name.size + GROUP_TAIL_SIZE + 1 + group->placement.size);
-    if (at == NULL) {
+    if (at == nullptr) {
         return -ENOBUFS;
     }
     at = put_name(at, group->name);
@@ -257,7 +257,7 @@ static int add_info(struct rf_wire_list *list, const char *name, enum rf_wire_in
 {
     size_t name_size = strlen(name);
     uint8_t *at = grow(list, 1 + name_size + INFO_VALUE_HEAD_SIZE + value_size);
-    if (at == NULL) {
+    if (at == nullptr) {
         return -ENOBUFS;
     }
     at = put_name(at, rf_slice(name, name_size));
@@ -337,7 +337,7 @@ static bool take_member(struct input *input, void *ret_member)
         rf_wire_member_decode(rf_slice(input->at, (size_t)(input->end - input->at)), ret);
     input->at += size;
     ret->member.group = "-"; /* a record has none */
-    return size > 0 && rf_member_check(&ret->member, NULL) == 0;
+    return size > 0 && rf_member_check(&ret->member, nullptr) == 0;
 }
 
 static bool take_change(struct input *input, void *ret_change)
@@ -441,12 +441,12 @@ static int decode_list(const struct list *list, const uint8_t *payload, size_t s
                             list->count_max);
     }
     int code = list->is_page ? check_page(input.at[-3], count, err) : 0;
-    if (code == 0 && ret_placement != NULL && !take_name(&input, ret_placement)) {
+    if (code == 0 && ret_placement != nullptr && !take_name(&input, ret_placement)) {
         return rf_error_set(err, RF_EMALFORMED,
                             "the placement is truncated, empty or has control characters");
     }
     const uint8_t *first = input.at;
-    struct rf_slice before = {NULL, 0};
+    struct rf_slice before = {nullptr, 0};
     for (unsigned i = 0; code == 0 && i < count; i++) {
         const uint8_t *start = input.at;
         if (!list->take(&input, &entry)) {
@@ -507,7 +507,7 @@ int rf_wire_choice_decode(const uint8_t *payload, size_t size, struct rf_wire_ch
     *ret = (struct rf_wire_choice){.version = rf_load_le64(payload), .is_owner = payload[8] == 1};
     const bool has_member = payload[8] <= 1 && take_owner(&input, &ret->member);
     ret->zone = rf_slice(input.at, (size_t)(input.end - input.at));
-    return has_member && rf_zone_check(ret->zone, NULL) == 0
+    return has_member && rf_zone_check(ret->zone, nullptr) == 0
                ? 0
                : rf_error_set(err, RF_EMALFORMED, "the member or its zone is truncated or invalid");
 }
@@ -515,7 +515,7 @@ int rf_wire_choice_decode(const uint8_t *payload, size_t size, struct rf_wire_ch
 int rf_wire_owners_reply_decode(const uint8_t *payload, size_t size,
                                 struct rf_wire_owners_reply *ret, struct rf_error *err)
 {
-    int code = decode_list(&lists[RF_WIRE_OWNERS], payload, size, NULL, &ret->owners, err);
+    int code = decode_list(&lists[RF_WIRE_OWNERS], payload, size, nullptr, &ret->owners, err);
     if (code == 0) {
         ret->version = rf_load_le64(payload);
         ret->count = (uint16_t)ret->owners.left;
@@ -540,7 +540,7 @@ int rf_wire_members_reply_decode(const uint8_t *payload, size_t size,
 int rf_wire_groups_reply_decode(const uint8_t *payload, size_t size,
                                 struct rf_wire_groups_reply *ret, struct rf_error *err)
 {
-    int code = decode_list(&lists[RF_WIRE_GROUPS], payload, size, NULL, &ret->groups, err);
+    int code = decode_list(&lists[RF_WIRE_GROUPS], payload, size, nullptr, &ret->groups, err);
     if (code == 0) {
         ret->version = rf_load_le64(payload);
         ret->digest = rf_load_le64(payload + 8);
@@ -553,7 +553,7 @@ int rf_wire_groups_reply_decode(const uint8_t *payload, size_t size,
 int rf_wire_info_reply_decode(const uint8_t *payload, size_t size, struct rf_wire_info_reply *ret,
                               struct rf_error *err)
 {
-    int code = decode_list(&lists[RF_WIRE_INFO], payload, size, NULL, &ret->entries, err);
+    int code = decode_list(&lists[RF_WIRE_INFO], payload, size, nullptr, &ret->entries, err);
     if (code == 0) {
         ret->count = (uint16_t)ret->entries.left;
     }

@@ -73,7 +73,7 @@ static int decode_counted(const uint8_t *payload, size_t size, unsigned count_ma
 int rf_wire_match_many_head_decode(const uint8_t *payload, size_t size,
                                    struct rf_wire_match_many_request *ret, struct rf_error *err)
 {
-    struct rf_wire_owners_request head = {0};
+    struct rf_wire_owners_request head = {};
     const int code = decode_counted(payload, size, RF_WIRE_KEYS_MAX, "keys", &head, err);
     if (code < 0) {
         return code;
@@ -195,7 +195,7 @@ static uint8_t *begin(uint8_t *out, size_t out_size, size_t frame_size_max, enum
 {
     size_t size_max = out_size < frame_size_max ? out_size : frame_size_max;
     if (size_max < RF_WIRE_HEADER_SIZE || payload_size > size_max - RF_WIRE_HEADER_SIZE) {
-        return NULL;
+        return nullptr;
     }
     rf_wire_header_store(out, op, RF_WIRE_OK, request_id, payload_size);
     return out + RF_WIRE_HEADER_SIZE;
@@ -229,7 +229,7 @@ size_t rf_wire_match_request_encode(uint8_t *out, size_t out_size, uint32_t requ
     }
     uint8_t *at = begin(out, out_size, RF_WIRE_REQUEST_SIZE_MAX, RF_WIRE_MATCH, request_id,
                         1 + group.size + key.size);
-    if (at == NULL) {
+    if (at == nullptr) {
         return 0;
     }
     at = put(put_name(at, group), key);
@@ -244,7 +244,7 @@ size_t rf_wire_match_with_request_encode(uint8_t *out, size_t out_size, uint32_t
     uint8_t *at =
         begin(out, out_size, RF_WIRE_REQUEST_SIZE_MAX, RF_WIRE_MATCH_WITH, request_id,
               1 + request->group.size + OPTIONS_HEAD_SIZE + options->zone.size + request->key.size);
-    if (at == NULL) {
+    if (at == nullptr) {
         return 0;
     }
     at = put_name(at, request->group);
@@ -268,7 +268,7 @@ size_t rf_wire_match_many_request_encode(uint8_t *out, size_t out_size, uint32_t
     }
     uint8_t *at = begin(out, out_size, RF_WIRE_REQUEST_SIZE_MAX, RF_WIRE_MATCH_MANY, request_id,
                         payload_size);
-    if (at == NULL) {
+    if (at == nullptr) {
         return 0;
     }
     at = put_name(at, group);
@@ -292,7 +292,7 @@ size_t rf_wire_owners_request_encode(uint8_t *out, size_t out_size, enum rf_wire
     }
     uint8_t *at = begin(out, out_size, RF_WIRE_REQUEST_SIZE_MAX, op, request_id,
                         1 + group.size + COUNT_SIZE + key.size);
-    if (at == NULL) {
+    if (at == nullptr) {
         return 0;
     }
     at = put_name(at, group);
@@ -308,7 +308,7 @@ size_t rf_wire_members_request_encode(uint8_t *out, size_t out_size, uint32_t re
     RF_ASSERT(after.size <= RF_NAME_SIZE_MAX);
     uint8_t *at = begin(out, out_size, RF_WIRE_REQUEST_SIZE_MAX, RF_WIRE_MEMBERS, request_id,
                         2 + group.size + after.size);
-    if (at == NULL) {
+    if (at == nullptr) {
         return 0;
     }
     at = put_name(put_name(at, group), after);
@@ -321,7 +321,7 @@ size_t rf_wire_groups_request_encode(uint8_t *out, size_t out_size, uint32_t req
     RF_ASSERT(after.size <= RF_NAME_SIZE_MAX);
     uint8_t *at =
         begin(out, out_size, RF_WIRE_REQUEST_SIZE_MAX, RF_WIRE_GROUPS, request_id, 1 + after.size);
-    if (at == NULL) {
+    if (at == nullptr) {
         return 0;
     }
     at = put_name(at, after);
@@ -331,7 +331,7 @@ size_t rf_wire_groups_request_encode(uint8_t *out, size_t out_size, uint32_t req
 size_t rf_wire_info_request_encode(uint8_t *out, size_t out_size, uint32_t request_id)
 {
     uint8_t *at = begin(out, out_size, RF_WIRE_REQUEST_SIZE_MAX, RF_WIRE_INFO, request_id, 0);
-    return at == NULL ? 0 : RF_WIRE_HEADER_SIZE;
+    return at == nullptr ? 0 : RF_WIRE_HEADER_SIZE;
 }
 
 size_t rf_wire_watch_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
@@ -340,7 +340,7 @@ size_t rf_wire_watch_request_encode(uint8_t *out, size_t out_size, uint32_t requ
     assert_group(request->group);
     uint8_t *at = begin(out, out_size, RF_WIRE_REQUEST_SIZE_MAX, RF_WIRE_WATCH, request_id,
                         1 + request->group.size + WATCH_TAIL_SIZE);
-    if (at == NULL) {
+    if (at == nullptr) {
         return 0;
     }
     at = put_name(at, request->group);
@@ -354,7 +354,7 @@ size_t rf_wire_frame_encode(uint8_t *out, size_t out_size, enum rf_wire_op op,
                             struct rf_slice payload)
 {
     uint8_t *at = begin(out, out_size, RF_WIRE_REPLY_SIZE_MAX, op, request_id, payload.size);
-    if (at == NULL) {
+    if (at == nullptr) {
         return 0;
     }
     rf_wire_header_store(out, op, status, request_id, payload.size);

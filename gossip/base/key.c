@@ -6,9 +6,9 @@
 
 #include "core/encoding/base64.h"
 
-const char *const rf_encryption_names[] = {"require", "send", "accept", NULL};
+const char *const rf_encryption_names[] = {"require", "send", "accept", nullptr};
 const char *const rf_key_store_names[] = {"unknown", "file",      "read-only", "memory",
-                                          "locked",  "plaintext", NULL};
+                                          "locked",  "plaintext", nullptr};
 
 int rf_key_parse(const char *text, size_t text_size, uint8_t *ret_key, struct rf_error *err)
 {
@@ -35,7 +35,7 @@ int rf_key_parse(const char *text, size_t text_size, uint8_t *ret_key, struct rf
 
 int rf_encryption_parse(const char *name, enum rf_encryption *ret_encryption, struct rf_error *err)
 {
-    for (int i = 0; rf_encryption_names[i] != NULL; i++) {
+    for (int i = 0; rf_encryption_names[i] != nullptr; i++) {
         if (strcmp(name, rf_encryption_names[i]) == 0) {
             *ret_encryption = (enum rf_encryption)i;
             return 0;

@@ -18,7 +18,7 @@ void rf_output_notice(struct rf_records *outputs, enum rf_notice notice, struct 
                                .name = (const char *)name.data,
                                .name_size = name.size,
                                .text = text};
-    if (address != NULL) {
+    if (address != nullptr) {
         output.address = *address;
     }
     (void)rf_output_put(outputs, &output);
@@ -33,6 +33,6 @@ bool rf_output_next(struct rf_records *outputs, struct rf_output *ret_output)
     }
     ret_output->bytes = strings[0].data;
     ret_output->name = (const char *)strings[1].data;
-    ret_output->text = ret_output->text == NULL ? NULL : (const char *)strings[2].data;
+    ret_output->text = ret_output->text == nullptr ? nullptr : (const char *)strings[2].data;
     return true;
 }

@@ -18,7 +18,7 @@ struct head {
 void rf_records_fini(struct rf_records *records)
 {
     free(records->bytes);
-    *records = (struct rf_records){0};
+    *records = (struct rf_records){};
 }
 
 void rf_records_clear(struct rf_records *records)
@@ -40,7 +40,7 @@ static bool reserve(struct rf_records *records, size_t size)
     }
     if (capacity != records->capacity) {
         uint8_t *bytes = realloc(records->bytes, capacity);
-        if (bytes == NULL) {
+        if (bytes == nullptr) {
             return false;
         }
         records->bytes = bytes;

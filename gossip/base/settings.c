@@ -16,7 +16,7 @@ const struct rf_gossip_setting_info rf_gossip_settings_info[RF_GOSSIP_SETTINGS_C
 #undef INFO
 
 const char *const rf_gossip_profile_names[] = {
-    [RF_GOSSIP_LAN] = "lan", [RF_GOSSIP_WAN] = "wan", [RF_GOSSIP_LOCAL] = "local", NULL};
+    [RF_GOSSIP_LAN] = "lan", [RF_GOSSIP_WAN] = "wan", [RF_GOSSIP_LOCAL] = "local", nullptr};
 
 int rf_gossip_profile_parse(const char *name, enum rf_gossip_profile *ret_profile,
                             struct rf_error *err)

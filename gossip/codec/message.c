@@ -123,8 +123,8 @@ static const struct rf_pack_fields user_msg_header_table =
 static const struct rf_pack_fields *fields_of(uint8_t type)
 {
     if (type >= sizeof(message_fields) / sizeof(message_fields[0]) ||
-        message_fields[type].fields == NULL) {
-        return NULL;
+        message_fields[type].fields == nullptr) {
+        return nullptr;
     }
     return &message_fields[type];
 }
@@ -155,7 +155,7 @@ int rf_message_decode(struct rf_slice bytes, struct rf_message *ret_message)
         return 0;
     }
     const struct rf_pack_fields *fields = fields_of(bytes.data[0]);
-    if (fields == NULL) {
+    if (fields == nullptr) {
         return RF_EUNSUPPORTED;
     }
     if (rf_unpack_is_nil(&unpacker)) {
@@ -180,7 +180,7 @@ int rf_message_encode(const struct rf_message *message, struct rf_packer *packer
         rf_pack_bytes(packer, message->user);
     } else {
         const struct rf_pack_fields *fields = fields_of((uint8_t)message->type);
-        RF_ASSERT(fields != NULL);
+        RF_ASSERT(fields != nullptr);
         rf_pack_struct(packer, fields, &message->ping);
     }
     return rf_packer_end(packer, start);

@@ -13,16 +13,16 @@ static inline uint8_t *reserve(struct rf_packer *packer, size_t size)
     size_t start = packer->size;
     if (packer->is_full || size > packer->size_max - start) {
         packer->is_full = true;
-        return NULL;
+        return nullptr;
     }
     packer->size = start + size;
-    return packer->data == NULL ? NULL : packer->data + start;
+    return packer->data == nullptr ? nullptr : packer->data + start;
 }
 
 void rf_pack_bytes(struct rf_packer *packer, struct rf_slice bytes)
 {
     uint8_t *to = reserve(packer, bytes.size);
-    if (to != NULL && bytes.size > 0) {
+    if (to != nullptr && bytes.size > 0) {
         memcpy(to, bytes.data, bytes.size);
     }
 }
@@ -31,7 +31,7 @@ void rf_pack_bytes(struct rf_packer *packer, struct rf_slice bytes)
 static void pack_form(struct rf_packer *packer, uint8_t form, uint64_t value, size_t width)
 {
     uint8_t *to = reserve(packer, 1 + width);
-    if (to == NULL) {
+    if (to == nullptr) {
         return;
     }
     to[0] = form;
@@ -274,7 +274,7 @@ int rf_unpack_raw(struct rf_unpacker *unpacker, size_t size_max, struct rf_slice
     if (form.value > size_max) {
         return RF_ELIMIT;
     }
-    ret_value->data = form.kind == FORM_NIL ? NULL : data + offset;
+    ret_value->data = form.kind == FORM_NIL ? nullptr : data + offset;
     ret_value->size = form.value;
     return 0;
 }

@@ -72,7 +72,7 @@ static bool is_empty(const struct rf_pack_field *field, const void *at)
 
 static void pack_encoded(struct rf_packer *packer, const struct rf_slice *encoded)
 {
-    if (encoded->data == NULL) {
+    if (encoded->data == nullptr) {
         rf_pack_nil(packer);
     } else {
         rf_pack_bytes(packer, *encoded);
@@ -98,7 +98,7 @@ static void pack_field(struct rf_packer *packer, const struct rf_pack_field *fie
         rf_pack_raw(packer, *slice);
         break;
     case RF_PACK_BYTES:
-        if (slice->data == NULL) {
+        if (slice->data == nullptr) {
             rf_pack_nil(packer);
         } else {
             rf_pack_raw(packer, *slice);
@@ -193,7 +193,7 @@ static int unpack_encoded(struct rf_unpacker *unpacker, bool is_map, struct rf_s
         return rc;
     }
     *ret_encoded =
-        is_nil ? rf_slice(NULL, 0) : rf_slice(unpacker->data + start, unpacker->offset - start);
+        is_nil ? rf_slice(nullptr, 0) : rf_slice(unpacker->data + start, unpacker->offset - start);
     return 0;
 }
 
@@ -263,7 +263,7 @@ static const struct rf_pack_field *field_named(const struct rf_pack_fields *fiel
             return field;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static const struct rf_pack_field *field_declared(const struct rf_pack_fields *fields,
@@ -274,7 +274,7 @@ static const struct rf_pack_field *field_declared(const struct rf_pack_fields *f
             return &fields->fields[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Determines whether the struct is encoded as an array, and its number of values. */
@@ -319,7 +319,8 @@ int rf_unpack_struct(struct rf_unpacker *unpacker, const struct rf_pack_fields *
             }
             field = field_named(fields, name, i);
         }
-        rc = field == NULL ? rf_unpack_skip(&at) : unpack_field(&at, field, bytes + field->offset);
+        rc = field == nullptr ? rf_unpack_skip(&at)
+                              : unpack_field(&at, field, bytes + field->offset);
         if (rc == RF_ELIMIT) {
             result = RF_ELIMIT; /* keep reading, so that the caller can skip the struct */
         } else if (rc < 0) {

@@ -281,7 +281,7 @@ int rf_serf_filter_decode(struct rf_slice bytes, struct rf_serf_filter *ret_filt
     }
     struct rf_slice body = rf_slice_after(bytes, 1);
     struct rf_unpacker unpacker = rf_unpacker(body);
-    struct rf_serf_filter filter = {0};
+    struct rf_serf_filter filter = {};
     int rc;
     if (bytes.data[0] == RF_SERF_FILTER_TAG) {
         rc = rf_unpack_struct(&unpacker, &filter_tag_table, &filter);
@@ -333,7 +333,7 @@ bool rf_serf_next_event_slot(struct rf_cursor *cursor, struct rf_serf_event_slot
             continue;
         }
         *ret_slot = slot;
-        if (ret_index != NULL) {
+        if (ret_index != nullptr) {
             *ret_index = index;
         }
         return true;

@@ -49,7 +49,7 @@ static int refuse(const struct reader *reader, struct rf_error *err, const char 
 /* Skips white space. Returns the next character, or -1 at the end. */
 static int peek(struct reader *reader)
 {
-    while (reader->at < reader->end && memchr(" \t\r\n", *reader->at, 4) != NULL) {
+    while (reader->at < reader->end && memchr(" \t\r\n", *reader->at, 4) != nullptr) {
         reader->line += *reader->at == '\n';
         reader->at++;
     }
@@ -71,7 +71,7 @@ static int unescape(struct reader *reader)
     for (int i = 0; i < 4; i++) {
         static const char digits[] = "0123456789abcdefABCDEF";
         const char *digit = memchr(digits, *reader->at++, sizeof(digits) - 1);
-        if (digit == NULL) {
+        if (digit == nullptr) {
             return -1;
         }
         int index = (int)(digit - digits);
@@ -184,7 +184,7 @@ int rf_keyring_file_parse(struct rf_slice text, struct rf_keyring *keyring, stru
 
 static int load(const char *path, struct rf_keyring *keyring, struct rf_error *err)
 {
-    struct rf_slice text = {0};
+    struct rf_slice text = {};
     int code = rf_text_file_read(path, RF_KEYRING_FILE_SIZE_MAX, &text, err);
     if (code == -ENOENT || code == -EACCES) {
         return rf_error_set(
@@ -211,7 +211,7 @@ done:
 static int name_file(const char *path, int code, struct rf_error *err)
 {
     uint8_t key[RF_KEY_SIZE_MAX];
-    if (code == -ENOENT && rf_key_parse(path, strlen(path), key, NULL) > 0) {
+    if (code == -ENOENT && rf_key_parse(path, strlen(path), key, nullptr) > 0) {
         return rf_error_set(err, code, "keyring file: no such file; expected a path, not a key");
     }
     char quoted[RF_QUOTE_SIZE];
@@ -220,7 +220,7 @@ static int name_file(const char *path, int code, struct rf_error *err)
 
 int rf_keyring_file_load(const char *path, struct rf_keyring **ret_keyring, struct rf_error *err)
 {
-    struct rf_keyring *keyring = NULL;
+    struct rf_keyring *keyring = nullptr;
     int code = rf_keyring_new(&keyring, err);
     if (code >= 0) {
         code = load(path, keyring, err);
@@ -253,7 +253,7 @@ static size_t format(const struct rf_keyring *keyring, char text[TEXT_SIZE_MAX])
 
 int rf_keyring_file_save(const char *path, const struct rf_keyring *keyring, struct rf_error *err)
 {
-    if (rf_secret_file_check_mode(path, NULL) < 0) {
+    if (rf_secret_file_check_mode(path, nullptr) < 0) {
         (void)chmod(path, S_IRUSR | S_IWUSR); /* the new file inherits the mode */
     }
     char text[TEXT_SIZE_MAX];
@@ -264,11 +264,11 @@ int rf_keyring_file_save(const char *path, const struct rf_keyring *keyring, str
 
 bool rf_keyring_file_is_writable(const char *path)
 {
-    char *target = realpath(path, NULL);
+    char *target = realpath(path, nullptr);
     struct statx status;
     /* The mode counts even for root. A file that is a mount point cannot be replaced. */
     const bool is_writable =
-        target != NULL && statx(AT_FDCWD, target, 0, STATX_MODE, &status) == 0 &&
+        target != nullptr && statx(AT_FDCWD, target, 0, STATX_MODE, &status) == 0 &&
         (status.stx_mode & S_IWUSR) != 0 && (status.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0 &&
         access(dirname(target), W_OK) == 0;
     free(target);

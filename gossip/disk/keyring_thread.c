@@ -33,8 +33,8 @@ static uint64_t work(struct rf_disk_thread *disk, bool is_last)
     if (job == JOB_NONE || job == JOB_DONE) {
         return UINT64_MAX;
     }
-    RF_ASSERT((thread->keyring != NULL) == (job == JOB_SAVE));
-    thread->err = (struct rf_error){0};
+    RF_ASSERT((thread->keyring != nullptr) == (job == JOB_SAVE));
+    thread->err = (struct rf_error){};
     if (job == JOB_SAVE) {
         thread->code = rf_keyring_file_save(thread->path, thread->keyring, &thread->err);
     } else if (job == JOB_CHECK) {
@@ -63,7 +63,7 @@ int rf_keyring_thread_new(const char *path, int wake_fd, struct rf_keyring_threa
 {
     size_t path_size = strlen(path) + 1;
     struct rf_keyring_thread *thread = calloc(1, sizeof(*thread) + path_size);
-    if (thread == NULL) {
+    if (thread == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for the keyring file's thread");
     }
     memcpy(thread->path, path, path_size);
@@ -79,7 +79,7 @@ int rf_keyring_thread_new(const char *path, int wake_fd, struct rf_keyring_threa
 
 void rf_keyring_thread_free(struct rf_keyring_thread *thread)
 {
-    if (thread != NULL) {
+    if (thread != nullptr) {
         (void)rf_disk_thread_end(&thread->thread);
     }
 }
@@ -93,7 +93,7 @@ static void begin(struct rf_keyring_thread *thread, enum job_state job)
 
 void rf_keyring_thread_save(struct rf_keyring_thread *thread, struct rf_keyring *keyring)
 {
-    RF_ASSERT(thread->keyring == NULL); /* the previous result was collected */
+    RF_ASSERT(thread->keyring == nullptr); /* the previous result was collected */
     thread->keyring = keyring;
     begin(thread, JOB_SAVE);
 }
@@ -117,7 +117,7 @@ bool rf_keyring_thread_poll(struct rf_keyring_thread *thread, int *ret_code, str
     *ret_code = thread->code;
     *err = thread->err;
     *ret_keyring = thread->keyring;
-    thread->keyring = NULL;
+    thread->keyring = nullptr;
     atomic_store_explicit(&thread->state, JOB_NONE, memory_order_release);
     return true;
 }

@@ -108,7 +108,7 @@ static void read_self(struct rf_snapshot *snapshot, struct rf_slice payload)
         return;
     }
     struct rf_slice name = rf_slice_after(payload, 4);
-    if (memchr(name.data, '\0', name.size) != NULL) {
+    if (memchr(name.data, '\0', name.size) != nullptr) {
         return; /* not a valid local name */
     }
     snapshot->incarnation = rf_load_le32(payload.data);

@@ -40,10 +40,10 @@ struct rf_snapshot_file {
 
 struct rf_snapshot_batch *rf_snapshot_batch_new(uint8_t *bytes, size_t size, bool is_full)
 {
-    struct rf_snapshot_batch *batch = bytes == NULL ? NULL : malloc(sizeof(*batch));
-    if (batch == NULL) {
+    struct rf_snapshot_batch *batch = bytes == nullptr ? nullptr : malloc(sizeof(*batch));
+    if (batch == nullptr) {
         free(bytes);
-        return NULL;
+        return nullptr;
     }
     *batch = (struct rf_snapshot_batch){.is_full = is_full, .size = size, .bytes = bytes};
     return batch;
@@ -51,7 +51,7 @@ struct rf_snapshot_batch *rf_snapshot_batch_new(uint8_t *bytes, size_t size, boo
 
 void rf_snapshot_batch_free(struct rf_snapshot_batch *batch)
 {
-    if (batch != NULL) {
+    if (batch != nullptr) {
         free(batch->bytes);
         free(batch);
     }
@@ -154,12 +154,12 @@ static uint64_t work(struct rf_disk_thread *thread, bool is_last)
 {
     struct rf_snapshot_file *file = RF_CONTAINER(thread, struct rf_snapshot_file, thread);
     struct rf_snapshot_batch *batch =
-        atomic_exchange_explicit(&file->slot, NULL, memory_order_acq_rel);
-    if (batch != NULL) {
+        atomic_exchange_explicit(&file->slot, nullptr, memory_order_acq_rel);
+    if (batch != nullptr) {
         batch_write(file, batch);
         rf_snapshot_batch_free(batch);
     }
-    if (is_last && file->last != NULL && !rf_disk_thread_is_abandoned(thread)) {
+    if (is_last && file->last != nullptr && !rf_disk_thread_is_abandoned(thread)) {
         batch_write(file, file->last);
     }
     if (rf_clock_ns() >= file->retry_ns) {
@@ -173,7 +173,7 @@ static uint64_t work(struct rf_disk_thread *thread, bool is_last)
 
 bool rf_snapshot_file_is_ready(const struct rf_snapshot_file *file)
 {
-    return atomic_load_explicit(&file->slot, memory_order_acquire) == NULL;
+    return atomic_load_explicit(&file->slot, memory_order_acquire) == nullptr;
 }
 
 bool rf_snapshot_file_wants_full(const struct rf_snapshot_file *file)
@@ -188,7 +188,7 @@ void rf_snapshot_file_submit(struct rf_snapshot_file *file, struct rf_snapshot_b
     }
     struct rf_snapshot_batch *before =
         atomic_exchange_explicit(&file->slot, batch, memory_order_acq_rel);
-    RF_ASSERT(before == NULL);
+    RF_ASSERT(before == nullptr);
     rf_disk_thread_wake(&file->thread);
 }
 
@@ -198,7 +198,7 @@ void rf_snapshot_file_submit(struct rf_snapshot_file *file, struct rf_snapshot_b
 static int read_all(int fd, uint8_t **ret_bytes, size_t *ret_size)
 {
     struct stat status;
-    *ret_bytes = NULL;
+    *ret_bytes = nullptr;
     *ret_size = 0;
     if (fstat(fd, &status) < 0) {
         return -errno;
@@ -209,7 +209,7 @@ static int read_all(int fd, uint8_t **ret_bytes, size_t *ret_size)
     size_t wanted = status.st_size < RF_SNAPSHOT_SIZE_MAX ? (size_t)status.st_size
                                                           : (size_t)RF_SNAPSHOT_SIZE_MAX;
     *ret_bytes = malloc(wanted + 1);
-    if (*ret_bytes == NULL) {
+    if (*ret_bytes == nullptr) {
         return -ENOMEM;
     }
     while (*ret_size < wanted) {
@@ -248,10 +248,10 @@ static int load(const struct rf_snapshot_file *file, struct rf_snapshot *snapsho
     if (fd < 0 && errno == ENOENT) {
         return 0;
     }
-    uint8_t *bytes = NULL;
+    uint8_t *bytes = nullptr;
     size_t size = 0;
     int code = fd < 0 ? -errno : read_all(fd, &bytes, &size);
-    if (bytes != NULL) {
+    if (bytes != nullptr) {
         int ret = rf_snapshot_read(snapshot, rf_slice(bytes, size));
         code = ret < 0 ? ret : code;
     }
@@ -277,7 +277,7 @@ int rf_snapshot_file_open(const struct rf_data_dir *dir, const struct rf_log *lo
                           struct rf_error *err)
 {
     struct rf_snapshot_file *file = calloc(1, sizeof(*file));
-    if (file == NULL) {
+    if (file == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for the snapshot");
     }
     file->dir_fd = fcntl(dir->fd, F_DUPFD_CLOEXEC, 0);
@@ -312,7 +312,7 @@ int rf_snapshot_file_open(const struct rf_data_dir *dir, const struct rf_log *lo
 
 void rf_snapshot_file_close(struct rf_snapshot_file *file, struct rf_snapshot_batch *last)
 {
-    if (file == NULL) {
+    if (file == nullptr) {
         rf_snapshot_batch_free(last);
         return;
     }

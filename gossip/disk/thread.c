@@ -24,18 +24,18 @@ static void *run(void *context)
     }
     if (!rf_disk_thread_lock_owner(thread)) {
         thread_free(thread);
-        return NULL;
+        return nullptr;
     }
     RF_ASSERT(!thread->is_ended);
     thread->is_ended = true;
     sem_post(&thread->ended);
     rf_disk_thread_unlock_owner(thread);
-    return NULL;
+    return nullptr;
 }
 
 int rf_disk_thread_start(struct rf_disk_thread *thread, const char *name)
 {
-    pthread_mutex_init(&thread->mutex, NULL);
+    pthread_mutex_init(&thread->mutex, nullptr);
     sem_init(&thread->wake, 0, 0);
     sem_init(&thread->ended, 0, 0);
     int code = rf_thread_start(&thread->thread, run, thread);
@@ -68,7 +68,7 @@ bool rf_disk_thread_end(struct rf_disk_thread *thread)
     }
     pthread_mutex_unlock(&thread->mutex);
     if (is_ended) {
-        pthread_join(handle, NULL);
+        pthread_join(handle, nullptr);
         thread_free(thread);
     }
     return is_ended;

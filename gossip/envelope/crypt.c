@@ -28,10 +28,10 @@ size_t rf_crypt_sealed_size(int version, size_t plain_size)
 static bool update_data(EVP_CIPHER_CTX *context, struct rf_crypt_data data)
 {
     int unused;
-    return (data.first.size == 0 ||
-            EVP_CipherUpdate(context, NULL, &unused, data.first.data, (int)data.first.size) == 1) &&
-           (data.second.size == 0 ||
-            EVP_CipherUpdate(context, NULL, &unused, data.second.data, (int)data.second.size) == 1);
+    return (data.first.size == 0 || EVP_CipherUpdate(context, nullptr, &unused, data.first.data,
+                                                     (int)data.first.size) == 1) &&
+           (data.second.size == 0 || EVP_CipherUpdate(context, nullptr, &unused, data.second.data,
+                                                      (int)data.second.size) == 1);
 }
 
 /* ---- opening ---- */
@@ -50,7 +50,7 @@ static bool open_with(EVP_CIPHER_CTX *context, struct rf_slice blob, struct rf_c
     int size = 0;
     int rest = 0;
     uint8_t end[PAD_SIZE];
-    return EVP_DecryptInit_ex(context, NULL, NULL, NULL, blob.data + NONCE_OFFSET) == 1 &&
+    return EVP_DecryptInit_ex(context, nullptr, nullptr, nullptr, blob.data + NONCE_OFFSET) == 1 &&
            EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_GCM_SET_TAG, RF_TAG_SIZE, tag) == 1 &&
            update_data(context, data) &&
            (text_size == 0 || EVP_DecryptUpdate(context, ret_plain, &size, blob.data + TEXT_OFFSET,
@@ -105,7 +105,7 @@ static bool seal_with(EVP_CIPHER_CTX *context, uint8_t *blob, size_t text_size,
     int size = 0;
     int rest = 0;
     uint8_t *text = blob + TEXT_OFFSET;
-    return EVP_EncryptInit_ex(context, NULL, NULL, NULL, blob + NONCE_OFFSET) == 1 &&
+    return EVP_EncryptInit_ex(context, nullptr, nullptr, nullptr, blob + NONCE_OFFSET) == 1 &&
            update_data(context, data) &&
            (text_size == 0 || EVP_EncryptUpdate(context, text, &size, text, (int)text_size) == 1) &&
            EVP_EncryptFinal_ex(context, text + size, &rest) == 1 &&
@@ -137,7 +137,7 @@ int rf_crypt_seal(struct rf_keyring *keyring, int version, const uint8_t *nonce,
         memset(ret_blob + TEXT_OFFSET + plain.size, (int)(text_size - plain.size),
                text_size - plain.size);
     }
-    if (nonce != NULL) {
+    if (nonce != nullptr) {
         memcpy(ret_blob + NONCE_OFFSET, nonce, RF_NONCE_SIZE);
     } else {
         rf_fork_block();

@@ -15,7 +15,7 @@
 int rf_keyring_new(struct rf_keyring **ret_keyring, struct rf_error *err)
 {
     struct rf_keyring *keyring = calloc(1, sizeof(*keyring));
-    if (keyring == NULL) {
+    if (keyring == nullptr) {
         return rf_error_set(err, -ENOMEM, "keyring: out of memory");
     }
     keyring->verify_incoming = true;
@@ -36,7 +36,7 @@ static void entry_fini(struct rf_keyring_entry *entry)
 
 void rf_keyring_free(struct rf_keyring *keyring)
 {
-    if (keyring == NULL) {
+    if (keyring == nullptr) {
         return;
     }
     for (size_t i = 0; i < keyring->count; i++) {
@@ -65,7 +65,7 @@ static const EVP_CIPHER *cipher_for(size_t key_size)
     case 32:
         return EVP_aes_256_gcm();
     default:
-        return NULL;
+        return nullptr;
     }
 }
 
@@ -80,9 +80,9 @@ static int entry_init(struct rf_keyring_entry *entry, struct rf_slice key)
     *entry = (struct rf_keyring_entry){
         .seal = EVP_CIPHER_CTX_new(), .open = EVP_CIPHER_CTX_new(), .key_size = key.size};
     memcpy(entry->key, key.data, key.size);
-    if (entry->seal == NULL || entry->open == NULL ||
-        EVP_EncryptInit_ex(entry->seal, cipher, NULL, entry->key, NULL) != 1 ||
-        EVP_DecryptInit_ex(entry->open, cipher, NULL, entry->key, NULL) != 1) {
+    if (entry->seal == nullptr || entry->open == nullptr ||
+        EVP_EncryptInit_ex(entry->seal, cipher, nullptr, entry->key, nullptr) != 1 ||
+        EVP_DecryptInit_ex(entry->open, cipher, nullptr, entry->key, nullptr) != 1) {
         entry_fini(entry);
         return -ENOMEM;
     }
@@ -91,7 +91,7 @@ static int entry_init(struct rf_keyring_entry *entry, struct rf_slice key)
 
 int rf_keyring_add(struct rf_keyring *keyring, struct rf_slice key, struct rf_error *err)
 {
-    if (cipher_for(key.size) == NULL) {
+    if (cipher_for(key.size) == nullptr) {
         return rf_error_set(err, -EINVAL, "key of %zu bytes, allowed 16, 24 or 32", key.size);
     }
     if (find(keyring, key) < keyring->count) {
@@ -172,7 +172,7 @@ void rf_keyring_swap(struct rf_keyring *a, struct rf_keyring *b)
 
 size_t rf_keyring_count(const struct rf_keyring *keyring)
 {
-    return keyring == NULL ? 0 : keyring->count;
+    return keyring == nullptr ? 0 : keyring->count;
 }
 
 struct rf_slice rf_keyring_key(const struct rf_keyring *keyring, size_t index)
@@ -183,7 +183,7 @@ struct rf_slice rf_keyring_key(const struct rf_keyring *keyring, size_t index)
 
 const char *rf_key_fingerprint(struct rf_slice key, char text[RF_KEY_FINGERPRINT_SIZE])
 {
-    uint8_t digest[SHA256_DIGEST_LENGTH] = {0};
+    uint8_t digest[SHA256_DIGEST_LENGTH] = {};
     RF_HOLD_OPENSSL(has_openssl);
     if (has_openssl) {
         (void)SHA256(key.data, key.size, digest); /* without memory, the result matches no key */

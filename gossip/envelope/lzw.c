@@ -174,9 +174,9 @@ int rf_lzw_decode(struct rf_slice input, uint8_t *ret_output, size_t ret_size_ma
         if (string_size > ret_size_max - size) {
             return RF_ELIMIT;
         }
-        if (ret_output != NULL && code < CODE_CLEAR) {
+        if (ret_output != nullptr && code < CODE_CLEAR) {
             ret_output[size] = (uint8_t)code;
-        } else if (ret_output != NULL) {
+        } else if (ret_output != nullptr) {
             copy_string(ret_output + size, ret_output + entries[code].start, string_size);
         }
         if (top < CODE_LAST) { /* else the dictionary is full, and frozen until a clear code */

@@ -13,7 +13,7 @@
 /* Strips the label header from `*bytes`, if present. */
 static int take_label(struct rf_packet *packet, struct rf_slice *bytes)
 {
-    packet->label = rf_slice(NULL, 0);
+    packet->label = rf_slice(nullptr, 0);
     if (bytes->data[0] != RF_MESSAGE_HAS_LABEL) {
         return 0;
     }
@@ -73,7 +73,7 @@ int rf_packet_open(struct rf_packet *packet, const struct rf_envelope *envelope,
     if (rc < 0) {
         return rc;
     }
-    struct rf_slice expected = envelope->skip_label_check ? rf_slice(NULL, 0) : envelope->label;
+    struct rf_slice expected = envelope->skip_label_check ? rf_slice(nullptr, 0) : envelope->label;
     if (!rf_slice_equal(packet->label, expected)) {
         return RF_EAUTH;
     }

@@ -18,17 +18,17 @@ void rf_replay_fini(struct rf_replay *replay)
 {
     free(replay->sets[0]);
     free(replay->sets[1]);
-    *replay = (struct rf_replay){0};
+    *replay = (struct rf_replay){};
 }
 
 static bool allocate(struct rf_replay *replay)
 {
     for (int i = 0; i < 2; i++) {
-        if (replay->sets[i] == NULL) {
+        if (replay->sets[i] == nullptr) {
             replay->sets[i] = calloc(2 * replay->entries_max, sizeof(uint64_t));
         }
     }
-    return replay->sets[0] != NULL && replay->sets[1] != NULL;
+    return replay->sets[0] != nullptr && replay->sets[1] != nullptr;
 }
 
 /* Returns the fingerprint's slot, or the empty slot where it belongs. Sets are at most half

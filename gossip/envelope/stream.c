@@ -43,7 +43,7 @@ void rf_stream_parser_init(struct rf_stream_parser *parser, const struct rf_enve
 void rf_stream_parser_fini(struct rf_stream_parser *parser)
 {
     free(parser->bytes);
-    parser->bytes = NULL;
+    parser->bytes = nullptr;
     parser->bytes_size = 0;
     parser->bytes_capacity = 0;
 }
@@ -64,11 +64,11 @@ static uint8_t *allocate(struct rf_stream_parser *parser, size_t size, int *ret_
     size_t held_size = parser->bytes_capacity + size;
     if (held_size > parser->memory_max) {
         *ret_code = RF_ELIMIT;
-        return NULL;
+        return nullptr;
     }
     parser->memory_peak = held_size > parser->memory_peak ? held_size : parser->memory_peak;
     uint8_t *bytes = malloc(size);
-    *ret_code = bytes == NULL ? -ENOMEM : 0;
+    *ret_code = bytes == nullptr ? -ENOMEM : 0;
     return bytes;
 }
 
@@ -147,7 +147,7 @@ static int step_label(struct rf_stream_parser *parser)
     }
     const struct rf_envelope *envelope = parser->envelope;
     bool is_expected = parser->role == RF_STREAM_REQUEST && !envelope->skip_label_check;
-    struct rf_slice expected = is_expected ? envelope->label : rf_slice(NULL, 0);
+    struct rf_slice expected = is_expected ? envelope->label : rf_slice(nullptr, 0);
     if (!rf_slice_equal(rf_slice(bytes + parser->start - size, size), expected)) {
         return refuse(parser, RF_STREAM_REFUSAL_SILENT, RF_EAUTH);
     }
@@ -198,7 +198,7 @@ static int step_frame(struct rf_stream_parser *parser)
     }
     int code;
     uint8_t *plain = allocate(parser, frame_size, &code);
-    if (plain == NULL) {
+    if (plain == nullptr) {
         return refuse_for_memory(parser, code);
     }
     struct rf_slice blob = rf_slice(bytes.data + FRAME_HEADER_SIZE, frame_size);
@@ -335,13 +335,13 @@ static int step_inflate(struct rf_stream_parser *parser)
         .algo = (uint8_t)parser->algo,
         .buf = rf_slice(bytes.data + parser->buf_offset, parser->buf_size),
     };
-    int size = rf_compress_inflate(&compress, NULL, inflated_max(parser->buf_size));
+    int size = rf_compress_inflate(&compress, nullptr, inflated_max(parser->buf_size));
     if (size < 0) {
         return malformed(parser, size);
     }
     int code;
     uint8_t *inflated = allocate(parser, (size_t)size, &code);
-    if (inflated == NULL) {
+    if (inflated == nullptr) {
         return refuse_for_memory(parser, code);
     }
     int inflated_size = rf_compress_inflate(&compress, inflated, (size_t)size);
@@ -534,7 +534,7 @@ static int append(struct rf_stream_parser *parser, const uint8_t *data, size_t s
         capacity = capacity < CAPACITY_MIN ? CAPACITY_MIN : capacity;
         int code;
         uint8_t *bytes = allocate(parser, capacity, &code);
-        if (bytes == NULL) {
+        if (bytes == nullptr) {
             return code;
         }
         if (parser->bytes_size > 0) {
@@ -585,7 +585,7 @@ const char *rf_stream_refusal_text(enum rf_stream_refusal refusal)
     switch (refusal) {
     case RF_STREAM_REFUSAL_NONE:
     case RF_STREAM_REFUSAL_SILENT:
-        return NULL;
+        return nullptr;
     case RF_STREAM_REFUSAL_NOT_ENCRYPTED:
         return "Encryption is configured but remote state is not encrypted";
     case RF_STREAM_REFUSAL_NO_KEYS:
@@ -595,7 +595,7 @@ const char *rf_stream_refusal_text(enum rf_stream_refusal refusal)
     case RF_STREAM_REFUSAL_MALFORMED:
         return "Malformed message, or above a limit";
     }
-    return NULL;
+    return nullptr;
 }
 
 bool rf_stream_next_node(struct rf_unpacker *nodes, struct rf_push_node_state *ret_node,
@@ -611,7 +611,7 @@ bool rf_stream_next_node(struct rf_unpacker *nodes, struct rf_push_node_state *r
         if (rc != RF_ELIMIT) {
             return false;
         }
-        if (ret_dropped != NULL) {
+        if (ret_dropped != nullptr) {
             (*ret_dropped)++;
         }
     }

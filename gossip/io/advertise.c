@@ -70,7 +70,7 @@ static bool parse_hostless(struct rf_slice value, struct rf_host_port *ret)
     }
     memcpy(text, value.data, value.size);
     text[value.size] = '\0';
-    return rf_host_port_parse(text, 0, ret, NULL) == 0 && rf_host_is_any(ret->host);
+    return rf_host_port_parse(text, 0, ret, nullptr) == 0 && rf_host_is_any(ret->host);
 }
 
 static struct rf_advertise_host clients_of(const struct rf_advertise *advertise,
@@ -78,14 +78,14 @@ static struct rf_advertise_host clients_of(const struct rf_advertise *advertise,
 {
     struct rf_slice value;
     struct rf_host_port host_port;
-    struct rf_advertise_host clients = {0};
+    struct rf_advertise_host clients = {};
     if (!rf_tags_find(meta, rf_slice_text("addr"), &value) || !parse_hostless(value, &host_port)) {
         return clients;
     }
     /* A server at ":80" may listen on IPv4 only. But other hosts reach neither a loopback address,
      * nor the link-local one that an IPv6 pod may have for egress. */
     clients = (struct rf_advertise_host){.is_auto = true,
-                                         .ipv4_only = strchr(host_port.host, ':') == NULL,
+                                         .ipv4_only = strchr(host_port.host, ':') == nullptr,
                                          .follows_peer = host_port.host[0] == '\0',
                                          .address = {.port = host_port.port}};
     choose(&clients, &advertise->peer);
@@ -212,7 +212,7 @@ bool rf_advertise_poll(struct rf_advertise *advertise, const struct rf_address *
         return false;
     }
     const struct rf_slice meta = rf_slice(advertise->meta, advertise->meta_size);
-    struct rf_error err = {0};
+    struct rf_error err = {};
     const int size = complete(meta, &advertise->server.address, ret_meta, &err);
     if (size < 0) { /* the longer address does not fit: keep the old one */
         rf_log(log, RF_LOG_ERROR, "address_refused error=\"%s\"", err.text);

@@ -20,11 +20,11 @@ static void after_fork(void)
 
 static void after_fork_in_child(void)
 {
-    for (const struct rf_fork_guard *guard = first; guard != NULL; guard = guard->next) {
+    for (const struct rf_fork_guard *guard = first; guard != nullptr; guard = guard->next) {
         rf_gossip_sockets_close(guard->sockets);
         rf_streams_close_in_child(guard->streams);
     }
-    first = NULL;
+    first = nullptr;
     pthread_mutex_unlock(&mutex);
 }
 
@@ -60,10 +60,10 @@ void rf_fork_guard_remove(const struct rf_fork_guard *guard)
 {
     pthread_mutex_lock(&mutex);
     struct rf_fork_guard **link = &first;
-    while (*link != NULL && *link != guard) {
+    while (*link != nullptr && *link != guard) {
         link = &(*link)->next;
     }
-    if (*link != NULL) {
+    if (*link != nullptr) {
         *link = guard->next;
     }
     pthread_mutex_unlock(&mutex);

@@ -18,7 +18,7 @@ struct rf_receiver {
 int rf_receiver_new(struct rf_receiver **ret_receiver, struct rf_error *err)
 {
     struct rf_receiver *receiver = malloc(sizeof(*receiver));
-    if (receiver == NULL) {
+    if (receiver == nullptr) {
         return rf_error_set(err, -ENOMEM, "gossip: out of memory for %d datagrams",
                             RF_RECEIVER_BATCH);
     }
@@ -45,7 +45,7 @@ int rf_receiver_fetch(struct rf_receiver *receiver, int fd)
     }
     int count;
     do {
-        count = recvmmsg(fd, receiver->headers, RF_RECEIVER_BATCH, MSG_DONTWAIT, NULL);
+        count = recvmmsg(fd, receiver->headers, RF_RECEIVER_BATCH, MSG_DONTWAIT, nullptr);
     } while (count < 0 && errno == EINTR);
     if (count < 0) {
         return errno == EAGAIN ? 0 : -errno;
@@ -63,7 +63,7 @@ struct rf_datagram rf_receiver_datagram(const struct rf_receiver *receiver, int 
 
 uint32_t rf_receiver_lost_count(int fd)
 {
-    uint32_t memory[SK_MEMINFO_VARS] = {0};
+    uint32_t memory[SK_MEMINFO_VARS] = {};
     socklen_t size = sizeof(memory);
     if (getsockopt(fd, SOL_SOCKET, SO_MEMINFO, memory, &size) < 0) {
         return 0; /* kernels before 4.12 */

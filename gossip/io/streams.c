@@ -56,7 +56,7 @@ int rf_streams_new(const struct rf_streams_config *config, struct rf_streams **r
                    struct rf_error *err)
 {
     struct rf_streams *streams = calloc(1, sizeof(*streams));
-    if (streams == NULL) {
+    if (streams == nullptr) {
         return rf_error_set(err, -ENOMEM, "gossip: out of memory for %d streams", RF_STREAM_SLOTS);
     }
     streams->config = *config;
@@ -69,7 +69,7 @@ int rf_streams_new(const struct rf_streams_config *config, struct rf_streams **r
 
 void rf_streams_free(struct rf_streams *streams)
 {
-    if (streams == NULL) {
+    if (streams == nullptr) {
         return;
     }
     for (int slot = 0; slot < RF_STREAM_SLOTS; slot++) {
@@ -199,7 +199,7 @@ static int slot_release(struct rf_streams *streams, int slot)
     int fd = stream->fd;
     stream->fd = -1; /* before close: a child forked now must not close a reused number */
     /* a child may hold a copy */
-    (void)epoll_ctl(streams->config.epoll_fd, EPOLL_CTL_DEL, fd, NULL);
+    (void)epoll_ctl(streams->config.epoll_fd, EPOLL_CTL_DEL, fd, nullptr);
     rf_stream_parser_fini(&stream->parser);
     free(stream->output);
     streams->buffered_size -= stream->accounted_size;
@@ -234,7 +234,7 @@ void rf_streams_close_in_child(struct rf_streams *streams)
 static int output_set(struct rf_streams *streams, struct stream *stream, const uint8_t *bytes,
                       size_t size)
 {
-    RF_ASSERT(stream->output == NULL); /* a stream sends one message */
+    RF_ASSERT(stream->output == nullptr); /* a stream sends one message */
     struct rf_stream_options options = {.is_reply = stream->is_accepted, .compress = true};
     size_t size_max = rf_stream_sealed_size_max(streams->config.envelope, &options, size);
     bool is_prefix;
@@ -243,7 +243,7 @@ static int output_set(struct rf_streams *streams, struct stream *stream, const u
     }
     note_peak(streams, stream, stream->accounted_size + size_max);
     uint8_t *output = malloc(size_max);
-    if (output == NULL) {
+    if (output == nullptr) {
         return -ENOMEM;
     }
     int sealed = rf_stream_seal(streams->config.envelope, &options, streams->config.workspace,
@@ -253,7 +253,7 @@ static int output_set(struct rf_streams *streams, struct stream *stream, const u
         return sealed;
     }
     uint8_t *shrunk = realloc(output, (size_t)sealed); /* so that the accounting is exact */
-    stream->output = shrunk == NULL ? output : shrunk;
+    stream->output = shrunk == nullptr ? output : shrunk;
     stream->output_size = (size_t)sealed;
     stream->output_sent = 0;
     account(streams, stream);
@@ -276,7 +276,7 @@ static struct rf_stream_result done(const struct rf_streams *streams, int slot, 
         .exchange_id = stream->exchange_id,
         .code = code,
         .text = text,
-        .message = code == 0 ? rf_stream_parser_message(&stream->parser) : NULL,
+        .message = code == 0 ? rf_stream_parser_message(&stream->parser) : nullptr,
     };
 }
 
@@ -398,7 +398,7 @@ static struct rf_stream_result reject(struct rf_streams *streams, int slot, int 
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     struct rf_message message = {.type = RF_MESSAGE_ERR, .err.error = rf_slice_text(text)};
     stream->state = STATE_HANDED;
-    if (text != NULL && rf_message_encode(&message, &packer) > 0) {
+    if (text != nullptr && rf_message_encode(&message, &packer) > 0) {
         rf_streams_reply(streams, slot, bytes, packer.size);
     } else {
         rf_streams_close(streams, slot);
@@ -458,7 +458,7 @@ static struct rf_stream_result feed(struct rf_streams *streams, int slot, size_t
     stream->state = STATE_HANDED;
     watch(streams, slot, 0);
     if (!stream->is_accepted) {
-        return done(streams, slot, 0, NULL);
+        return done(streams, slot, 0, nullptr);
     }
     return (struct rf_stream_result){
         .type = RF_STREAM_RESULT_MESSAGE,
@@ -485,7 +485,7 @@ static bool dispatch(struct rf_streams *streams, int slot)
 static struct rf_stream_result read_message(struct rf_streams *streams, int slot)
 {
     struct stream *stream = &streams->slots[slot];
-    if (stream->is_accepted && !stream->has_received && streams->config.on_peer_stream != NULL &&
+    if (stream->is_accepted && !stream->has_received && streams->config.on_peer_stream != nullptr &&
         !dispatch(streams, slot)) {
         return no_result;
     }
@@ -557,7 +557,7 @@ static struct rf_stream_result connect_advance(struct rf_streams *streams, int s
     RF_ASSERT(stream->state == STATE_CONNECT && !stream->is_accepted);
     const int code = rf_connect_result(stream->fd);
     if (code < 0) { /* the code is descriptive enough */
-        return code == -EINPROGRESS ? no_result : fail(streams, slot, code, NULL);
+        return code == -EINPROGRESS ? no_result : fail(streams, slot, code, nullptr);
     }
     stream->state = STATE_ACTIVE;
     return active_advance(streams, slot, 0);
@@ -640,9 +640,9 @@ struct rf_stream_result rf_streams_connect(struct rf_streams *streams,
     if (streams->own_count >= RF_SWIM_EXCHANGES_MAX) {
         return connect_failed(output, RF_ELIMIT, "too many streams");
     }
-    const int fd = rf_connect_start(&output->address, NULL);
+    const int fd = rf_connect_start(&output->address, nullptr);
     if (fd < 0) {
-        return connect_failed(output, fd, NULL);
+        return connect_failed(output, fd, nullptr);
     }
     int slot = slot_take(streams, fd, STATE_CONNECT, EPOLLOUT);
     if (slot < 0) {

@@ -36,7 +36,7 @@ static struct rf_call *call_new(rf_driver_run_call *run, rf_driver_drop_argument
                                 const void *argument, size_t size)
 {
     struct rf_call *call = calloc(1, sizeof(*call) + size);
-    if (call != NULL) {
+    if (call != nullptr) {
         call->run = run;
         call->drop = drop;
         call->size = size;
@@ -54,7 +54,7 @@ static void call_unref(struct rf_call *call)
     if (refs == 2) {
         return;
     }
-    if (call->drop != NULL) {
+    if (call->drop != nullptr) {
         call->drop(call->argument);
     }
     sem_destroy(&call->done);
@@ -87,10 +87,11 @@ static bool call_do(struct rf_gossip *gossip, struct rf_call *call, uint32_t lat
     }
     atomic_fetch_add_explicit(&call->refs, 1, memory_order_relaxed);
     struct rf_call *before = atomic_exchange_explicit(&gossip->call, call, memory_order_acq_rel);
-    RF_ASSERT(before == NULL);
+    RF_ASSERT(before == nullptr);
     rf_driver_wake(gossip);
     bool has_begun = rf_semaphore_wait(&call->done, rf_clock_ns() + CALL_TIMEOUT_MS * RF_MS);
-    if (!has_begun && atomic_exchange_explicit(&gossip->call, NULL, memory_order_acq_rel) == call) {
+    if (!has_begun &&
+        atomic_exchange_explicit(&gossip->call, nullptr, memory_order_acq_rel) == call) {
         /* Never started: drop the thread's reference. Ours remains, so nothing is freed. */
         atomic_fetch_sub_explicit(&call->refs, 1, memory_order_relaxed);
     }
@@ -107,20 +108,20 @@ int rf_driver_call_long(struct rf_gossip *gossip, rf_driver_run_call *run,
                         uint32_t later_ms, struct rf_error *err)
 {
     struct rf_call *call = call_new(run, drop, argument, size);
-    if (call == NULL) {
+    if (call == nullptr) {
         return rf_error_set(err, -ENOMEM, "gossip: out of memory for a call");
     }
     int code;
     if (call_do(gossip, call, later_ms)) {
         memcpy(argument, call->argument, size);
-        call->drop = NULL;
+        call->drop = nullptr;
         code = call->code;
         if (code < 0) {
             (void)rf_error_set(err, code, "%s",
                                call->err.text[0] != '\0' ? call->err.text : rf_strerror(code));
         }
     } else {
-        if (drop != NULL) {
+        if (drop != nullptr) {
             memset(argument, 0, size); /* the call now owns its contents */
         }
         code =
@@ -134,7 +135,7 @@ int rf_driver_call_long(struct rf_gossip *gossip, rf_driver_run_call *run,
 int rf_driver_call(struct rf_gossip *gossip, rf_driver_run_call *run, void *argument, size_t size,
                    struct rf_error *err)
 {
-    return rf_driver_call_long(gossip, run, NULL, argument, size, 0, err);
+    return rf_driver_call_long(gossip, run, nullptr, argument, size, 0, err);
 }
 
 static void call_end(struct rf_call *call, int code)
@@ -148,14 +149,14 @@ static void call_end(struct rf_call *call, int code)
 
 struct rf_call *rf_driver_call_run(struct rf_gossip *gossip, uint64_t now_ns)
 {
-    struct rf_call *call = atomic_exchange_explicit(&gossip->call, NULL, memory_order_acq_rel);
-    if (call == NULL) {
-        return NULL;
+    struct rf_call *call = atomic_exchange_explicit(&gossip->call, nullptr, memory_order_acq_rel);
+    if (call == nullptr) {
+        return nullptr;
     }
     call->code = call->run(gossip, now_ns, call->argument, &call->err);
     if (call->code == RF_DRIVER_LATER) {
         sem_post(&call->done); /* it has started: admit the next caller */
-        return NULL;
+        return nullptr;
     }
     return call;
 }
@@ -184,7 +185,7 @@ static int list_members(struct rf_gossip *gossip, uint64_t now_ns, void *argumen
     (void)now_ns;
     (void)err;
     *list = rf_member_event_resync_new(gossip->serf);
-    return *list == NULL ? -ENOMEM : 0;
+    return *list == nullptr ? -ENOMEM : 0;
 }
 
 static void drop_members(void *argument)
@@ -194,9 +195,9 @@ static void drop_members(void *argument)
 
 int rf_gossip_members(struct rf_gossip *gossip, struct rf_gossip_members **ret_members)
 {
-    struct rf_gossip_event *list = NULL;
+    struct rf_gossip_event *list = nullptr;
     int code =
-        rf_driver_call_long(gossip, list_members, drop_members, &list, sizeof(void *), 0, NULL);
+        rf_driver_call_long(gossip, list_members, drop_members, &list, sizeof(void *), 0, nullptr);
     if (code == 0) {
         *ret_members = &list->members;
     }
@@ -239,7 +240,7 @@ static int get_status(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
 
 int rf_gossip_get_status(struct rf_gossip *gossip, struct rf_gossip_status *ret_status)
 {
-    return rf_driver_call(gossip, get_status, ret_status, sizeof(*ret_status), NULL);
+    return rf_driver_call(gossip, get_status, ret_status, sizeof(*ret_status), nullptr);
 }
 
 static int get_serf_stats(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
@@ -253,7 +254,7 @@ static int get_serf_stats(struct rf_gossip *gossip, uint64_t now_ns, void *argum
 
 int rf_gossip_get_serf_stats(struct rf_gossip *gossip, struct rf_serf_stats *ret_stats)
 {
-    return rf_driver_call(gossip, get_serf_stats, ret_stats, sizeof(*ret_stats), NULL);
+    return rf_driver_call(gossip, get_serf_stats, ret_stats, sizeof(*ret_stats), nullptr);
 }
 
 int rf_gossip_leave(struct rf_gossip *gossip, uint32_t timeout_ms)

@@ -65,7 +65,7 @@ int rf_gossip_settings_apply(const struct rf_gossip_settings *settings,
 int rf_gossip_settings_check(const struct rf_gossip_settings *settings,
                              enum rf_gossip_profile profile, struct rf_error *err)
 {
-    struct rf_serf_config config = {0};
+    struct rf_serf_config config = {};
     return rf_gossip_settings_apply(settings, profile, &config, err);
 }
 
@@ -81,14 +81,14 @@ int rf_driver_tags_encode(const struct rf_gossip_tag *tags, size_t tags_count,
                           uint8_t meta[RF_META_SIZE_MAX], struct rf_error *err)
 {
     /* A tag takes at least 3 bytes, which bounds this array. */
-    struct rf_tag slices[RF_META_SIZE_MAX / 3] = {0};
+    struct rf_tag slices[RF_META_SIZE_MAX / 3] = {};
     if (tags_count > sizeof(slices) / sizeof(slices[0])) {
         return rf_error_set(err, RF_ELIMIT, "gossip: %zu tags do not fit into the allowed %d bytes",
                             tags_count, RF_META_SIZE_MAX);
     }
     for (size_t i = 0; i < tags_count; i++) {
         char quoted[RF_QUOTE_SIZE];
-        if (tags[i].name == NULL || tags[i].name[0] == '\0' || tags[i].value == NULL) {
+        if (tags[i].name == nullptr || tags[i].name[0] == '\0' || tags[i].value == nullptr) {
             return rf_error_set(err, -EINVAL, "gossip: tag %zu has no name or no value", i + 1);
         }
         for (size_t j = 0; j < i; j++) {

@@ -25,15 +25,15 @@ int rf_events_init(struct rf_events *events, struct rf_error *err)
 
 void rf_events_fini(struct rf_events *events)
 {
-    if (events->queue != NULL) {
+    if (events->queue != nullptr) {
         struct rf_gossip_event *event;
-        while ((event = rf_queue_pop(events->queue)) != NULL) {
+        while ((event = rf_queue_pop(events->queue)) != nullptr) {
             rf_gossip_event_free(event);
         }
         rf_queue_free(events->queue);
-        events->queue = NULL;
+        events->queue = nullptr;
     }
-    rf_gossip_event_free(atomic_exchange(&events->list, NULL));
+    rf_gossip_event_free(atomic_exchange(&events->list, nullptr));
     if (events->event_fd >= 0) {
         close(events->event_fd);
         events->event_fd = -1;
@@ -43,7 +43,7 @@ void rf_events_fini(struct rf_events *events)
 void rf_events_put(struct rf_events *events, struct rf_gossip_event *event)
 {
     events->needs_wakeup = true;
-    if (event != NULL && !atomic_load_explicit(&events->is_overflown, memory_order_relaxed) &&
+    if (event != nullptr && !atomic_load_explicit(&events->is_overflown, memory_order_relaxed) &&
         rf_queue_push(events->queue, event)) {
         return;
     }
@@ -64,7 +64,7 @@ void rf_events_put_list(struct rf_events *events, struct rf_gossip_event *event)
     atomic_store_explicit(&events->is_overflown, false, memory_order_relaxed);
     struct rf_gossip_event *before =
         atomic_exchange_explicit(&events->list, event, memory_order_acq_rel);
-    RF_ASSERT(before == NULL);
+    RF_ASSERT(before == nullptr);
     events->needs_wakeup = true;
 }
 
@@ -82,14 +82,14 @@ static struct rf_gossip_event *take(struct rf_events *events, bool *ret_wake)
     if (events->awaits_list) {
         /* Events queued meanwhile are newer than the list, so the list goes first. */
         struct rf_gossip_event *list =
-            atomic_exchange_explicit(&events->list, NULL, memory_order_acquire);
-        events->awaits_list = list == NULL;
+            atomic_exchange_explicit(&events->list, nullptr, memory_order_acquire);
+        events->awaits_list = list == nullptr;
         return list;
     }
     /* Read before popping: an overflowed queue gets no more items, so empty stays empty. */
     bool is_overflown = atomic_load_explicit(&events->is_overflown, memory_order_acquire);
     struct rf_gossip_event *event = rf_queue_pop(events->queue);
-    if (event == NULL && is_overflown) {
+    if (event == nullptr && is_overflown) {
         events->awaits_list = true;
         atomic_store_explicit(&events->list_wanted, true, memory_order_release);
         *ret_wake = true;
@@ -100,7 +100,7 @@ static struct rf_gossip_event *take(struct rf_events *events, bool *ret_wake)
 struct rf_gossip_event *rf_events_take(struct rf_events *events, bool *ret_wake)
 {
     struct rf_gossip_event *event = take(events, ret_wake);
-    if (event == NULL) {
+    if (event == nullptr) {
         /* Clear the descriptor, then check again for an event that arrived in between. */
         uint64_t count;
         (void)!read(events->event_fd, &count, sizeof(count)); /* fails only if already clear */

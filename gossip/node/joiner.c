@@ -25,7 +25,7 @@ int rf_joiner_init(struct rf_joiner *joiner, const char *const *seeds, size_t se
                             RF_GOSSIP_SEEDS_MAX);
     }
     joiner->seeds = calloc(seeds_count, sizeof(joiner->seeds[0]));
-    if (joiner->seeds == NULL) {
+    if (joiner->seeds == nullptr) {
         return rf_error_set(err, -ENOMEM, "gossip: out of memory for %zu seeds", seeds_count);
     }
     joiner->seeds_count = seeds_count;
@@ -39,7 +39,7 @@ int rf_joiner_init(struct rf_joiner *joiner, const char *const *seeds, size_t se
             strcpy(host_port->host, "127.0.0.1"); /* ":7370" means the local host */
         }
         joiner->seeds[i].has_default_ports =
-            rf_host_port_parse(seeds[i], 0, &(struct rf_host_port){0}, NULL) < 0;
+            rf_host_port_parse(seeds[i], 0, &(struct rf_host_port){}, nullptr) < 0;
         joiner->seeds[i].is_for_clients = host_port->port == RF_GOSSIP_CLIENTS_PORT;
     }
     return 0;
@@ -52,7 +52,7 @@ void rf_joiner_fini(struct rf_joiner *joiner)
         rf_lookup_free(joiner->seeds[i].name_lookup);
     }
     free(joiner->seeds);
-    joiner->seeds = NULL;
+    joiner->seeds = nullptr;
     joiner->seeds_count = 0;
 }
 
@@ -120,24 +120,24 @@ static bool has_sibling(const struct rf_joiner *joiner, const struct rf_seed *se
 /* Returns the seed that stands for this node by its name alone, or NULL; see seed_count.h. */
 static const struct rf_seed *find_own_seed(const struct rf_joiner *joiner)
 {
-    const struct rf_seed *found = NULL;
+    const struct rf_seed *found = nullptr;
     for (size_t i = 0; i < joiner->seeds_count; i++) {
         const struct rf_seed *seed = &joiner->seeds[i];
         if (rf_seed_nodes_has(&seed->nodes, seed->nodes.targets_count, 0)) {
-            return NULL; /* this node may be behind that seed */
+            return nullptr; /* this node may be behind that seed */
         }
         if (!has_own_label(joiner, seed)) {
             continue;
         }
-        if (found != NULL) {
-            return NULL;
+        if (found != nullptr) {
+            return nullptr;
         }
         found = seed;
     }
-    if (found == NULL || found->nodes.size > 1 || found->host_port.port != joiner->own[0].port) {
-        return NULL;
+    if (found == nullptr || found->nodes.size > 1 || found->host_port.port != joiner->own[0].port) {
+        return nullptr;
     }
-    return has_sibling(joiner, found) ? found : NULL;
+    return has_sibling(joiner, found) ? found : nullptr;
 }
 
 static void recount(struct rf_joiner *joiner)
@@ -160,7 +160,7 @@ static void recount(struct rf_joiner *joiner)
 static void identify(struct rf_joiner *joiner, struct rf_seed *seed,
                      const struct rf_address *address, struct rf_slice registry)
 {
-    if (joiner->own_name == NULL) {
+    if (joiner->own_name == nullptr) {
         return;
     }
     const bool is_other = registry.size > 0 && !rf_slice_equal_text(registry, joiner->own_name);
@@ -230,7 +230,7 @@ static bool has_remote(const struct rf_address *addresses, int count)
 static void count_found(struct rf_joiner *joiner, struct rf_seed *seed,
                         const struct rf_address *found, int count, bool is_name)
 {
-    if (joiner->own_name == NULL) {
+    if (joiner->own_name == nullptr) {
         return;
     }
     if (joiner->stays_on_host && has_remote(found, count)) {
@@ -253,10 +253,10 @@ static void count_found(struct rf_joiner *joiner, struct rf_seed *seed,
 static void name_lookup_poll(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     struct rf_address found[RF_LOOKUP_ADDRESSES_MAX];
-    const int count = rf_lookup_take(seed->name_lookup, found, NULL);
+    const int count = rf_lookup_take(seed->name_lookup, found, nullptr);
     if (count != -EINPROGRESS) {
         rf_lookup_free(seed->name_lookup);
-        seed->name_lookup = NULL;
+        seed->name_lookup = nullptr;
         count_found(joiner, seed, found, count, true);
     }
 }
@@ -278,7 +278,7 @@ void rf_joiner_count_registries(struct rf_joiner *joiner, const char *own_name)
 
 static bool is_registry(const struct rf_joiner *joiner)
 {
-    return joiner->own_name != NULL;
+    return joiner->own_name != nullptr;
 }
 
 /* Returns the time of the next attempt for a seed that was lost at `since_ns`. */
@@ -310,7 +310,7 @@ static uint64_t first_after_loss(struct rf_joiner *joiner)
 
 static void seed_rest(struct rf_joiner *joiner, struct rf_seed *seed)
 {
-    RF_ASSERT(seed->lookup == NULL);
+    RF_ASSERT(seed->lookup == nullptr);
     seed->state = RF_SEED_IDLE;
     seed->next_ns = seed_next_ns(joiner, seed);
 }
@@ -341,7 +341,7 @@ static void settle(struct rf_joiner *joiner)
 static void seed_failed(struct rf_joiner *joiner, struct rf_seed *seed, const char *why)
 {
     char name[RF_HOST_PORT_TEXT_SIZE];
-    RF_ASSERT(seed->lookup == NULL);
+    RF_ASSERT(seed->lookup == nullptr);
     rf_host_port_format(&seed->host_port, name);
     if (!joiner->is_settled) {
         snprintf(joiner->error, sizeof(joiner->error), "%s: %s", name, why);
@@ -427,10 +427,10 @@ static bool tries_both_ports(const struct rf_seed *seed)
 /* Starts to resolve the seed, or to query it for its gossip address. */
 static void seed_begin(struct rf_joiner *joiner, struct rf_seed *seed)
 {
-    struct rf_error err = {0};
-    RF_ASSERT(seed->lookup == NULL);
-    if (seed->is_asked && joiner->own_name != NULL && seed->name_lookup == NULL &&
-        rf_lookup_start(&seed->host_port, joiner->wake_fd, &seed->name_lookup, NULL) < 0) {
+    struct rf_error err = {};
+    RF_ASSERT(seed->lookup == nullptr);
+    if (seed->is_asked && joiner->own_name != nullptr && seed->name_lookup == nullptr &&
+        rf_lookup_start(&seed->host_port, joiner->wake_fd, &seed->name_lookup, nullptr) < 0) {
         seed_failed(joiner, seed, "no resources to resolve its name");
         return;
     }
@@ -452,7 +452,7 @@ static void seed_begin(struct rf_joiner *joiner, struct rf_seed *seed)
 static void seed_try_other_protocol(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     RF_ASSERT(seed->state != RF_SEED_IDLE);
-    if (joiner->find_gossip == NULL) {
+    if (joiner->find_gossip == nullptr) {
         seed_failed(joiner, seed, seed->why);
         return;
     }
@@ -482,7 +482,7 @@ static size_t seed_pick(struct rf_joiner *joiner, struct rf_seed *seed,
     size_t count = 0;
     for (size_t i = 0; i < found_count; i++) {
         if (is_own(joiner, &found[i])) {
-            identify_joined(joiner, seed, &found[i], rf_slice(NULL, 0));
+            identify_joined(joiner, seed, &found[i], rf_slice(nullptr, 0));
             continue;
         }
         bool is_live = joiner->is_settled && is_up_at(joiner, &found[i]);
@@ -514,14 +514,14 @@ static bool is_remote_seed(const struct rf_seed *seed, uint64_t end_ns)
 {
     struct rf_address found[RF_LOOKUP_ADDRESSES_MAX];
     if (rf_host_is_ip(seed->host_port.host)) { /* this does not block */
-        return has_remote(found, rf_host_port_resolve(&seed->host_port, found, 1, NULL));
+        return has_remote(found, rf_host_port_resolve(&seed->host_port, found, 1, nullptr));
     }
     struct rf_lookup *lookup;
-    if (rf_lookup_start(&seed->host_port, -1, &lookup, NULL) < 0) {
+    if (rf_lookup_start(&seed->host_port, -1, &lookup, nullptr) < 0) {
         return false;
     }
     int count;
-    while ((count = rf_lookup_take(lookup, found, NULL)) == -EINPROGRESS &&
+    while ((count = rf_lookup_take(lookup, found, nullptr)) == -EINPROGRESS &&
            rf_clock_ns() < end_ns) {
         rf_clock_sleep(RF_MS);
     }
@@ -569,7 +569,7 @@ static void rejoin_last(struct rf_joiner *joiner, struct rf_seed *seed)
     }
     last->next_ns = seed_next_ns(joiner, seed);
     const struct rf_slice name = rf_slice(last->name, last->name_size);
-    struct rf_error err = {0};
+    struct rf_error err = {};
     uint64_t join_id;
     if (rf_serf_rejoin(joiner->serf, joiner->now_ns, &last->address, &name, 1, &join_id, &err) <
         0) {
@@ -583,7 +583,7 @@ static void seed_resolved(struct rf_joiner *joiner, struct rf_seed *seed)
     RF_ASSERT(seed->state == RF_SEED_RESOLVING);
     struct rf_address found[RF_LOOKUP_ADDRESSES_MAX];
     struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX];
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int found_count = rf_lookup_take(seed->lookup, found, &err);
     if (found_count == -EINPROGRESS) {
         if (joiner->now_ns >= seed->last.next_ns) { /* the next tick is soon enough */
@@ -592,7 +592,7 @@ static void seed_resolved(struct rf_joiner *joiner, struct rf_seed *seed)
         return;
     }
     rf_lookup_free(seed->lookup);
-    seed->lookup = NULL;
+    seed->lookup = nullptr;
     count_found(joiner, seed, found, found_count, !seed->is_asked);
     if (found_count == RF_ENOTFOUND && seed->is_asked) {
         seed_try_other_protocol(joiner, seed);
@@ -644,8 +644,8 @@ static void seed_reset(struct rf_joiner *joiner, struct rf_seed *seed)
     /* A registry must reach all registries behind a name, so it tries their gossip port first. A
      * member needs only one, and its name may be a load balancer that has only the client port. */
     const bool asks_first =
-        seed->has_default_ports ? joiner->own_name == NULL : seed->is_for_clients;
-    seed->is_asked = asks_first && joiner->find_gossip != NULL;
+        seed->has_default_ports ? joiner->own_name == nullptr : seed->is_for_clients;
+    seed->is_asked = asks_first && joiner->find_gossip != nullptr;
 }
 
 /* Starts an attempt, unless the seed is connected. */
@@ -699,7 +699,7 @@ static void known_begin(struct rf_joiner *joiner)
             addresses[count++] = picked[i];
         }
     }
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (count == 0) {
         known_rest(joiner);
         return;
@@ -751,7 +751,7 @@ void rf_joiner_tick(struct rf_joiner *joiner, uint64_t now_ns)
         if (had_registry && !joiner->has_registry) {
             seed_lost(joiner, seed); /* also one that has been failing for long */
         }
-        RF_ASSERT((seed->lookup != NULL) == (seed->state == RF_SEED_RESOLVING));
+        RF_ASSERT((seed->lookup != nullptr) == (seed->state == RF_SEED_RESOLVING));
         if (seed->next_ns <= now_ns && may_overlap(joiner, seed)) {
             if (seed->has_success) {
                 seed_rest(joiner, seed);
@@ -763,7 +763,7 @@ void rf_joiner_tick(struct rf_joiner *joiner, uint64_t now_ns)
         if (seed->state == RF_SEED_IDLE && seed->next_ns <= now_ns) {
             seed_due(joiner, seed);
         }
-        if (seed->name_lookup != NULL) {
+        if (seed->name_lookup != nullptr) {
             name_lookup_poll(joiner, seed);
         }
         if (seed->state == RF_SEED_RESOLVING) {
@@ -820,7 +820,7 @@ static void address_done(struct rf_joiner *joiner, struct rf_seed *seed,
     rf_address_format(&output->address, address);
     rf_host_port_format(&seed->host_port, name);
     if (output->code < 0) {
-        const char *why = output->text != NULL ? output->text : rf_strerror(output->code);
+        const char *why = output->text != nullptr ? output->text : rf_strerror(output->code);
         /* Add the address only if it differs from the seed's name. */
         bool is_named = !seed->is_asked && strcmp(name, address) == 0;
         (void)snprintf(seed->why, sizeof(seed->why), "%s%s%s%s",
@@ -873,7 +873,7 @@ static void known_done(struct rf_joiner *joiner, const struct rf_output *output)
         known->is_failing = false;
         settle(joiner);
     } else if (!joiner->is_settled) {
-        const char *why = output->text != NULL ? output->text : rf_strerror(output->code);
+        const char *why = output->text != nullptr ? output->text : rf_strerror(output->code);
         (void)snprintf(joiner->error, sizeof(joiner->error), "%s: %s", address, why);
     }
     if (output->pending_count > 0) {
@@ -943,14 +943,15 @@ size_t rf_joiner_silent_seeds(const struct rf_joiner *joiner,
  * returns true. The seed's name would not do: it may lead to this node. */
 static bool query_again(struct rf_joiner *joiner, const struct rf_address *address)
 {
-    for (size_t i = 0; joiner->find_gossip != NULL && i < joiner->seeds_count; i++) {
+    for (size_t i = 0; joiner->find_gossip != nullptr && i < joiner->seeds_count; i++) {
         struct rf_seed *seed = &joiner->seeds[i];
         char text[RF_ADDRESS_TEXT_SIZE];
         struct rf_host_port target;
-        struct rf_lookup *lookup = NULL;
+        struct rf_lookup *lookup = nullptr;
         if (seed->is_for_clients && is_silent(joiner, seed, address) &&
-            rf_host_port_parse(rf_address_format(address, text), 0, &target, NULL) == 0 &&
-            rf_lookup_start_by(joiner->find_gossip, &target, joiner->wake_fd, &lookup, NULL) == 0) {
+            rf_host_port_parse(rf_address_format(address, text), 0, &target, nullptr) == 0 &&
+            rf_lookup_start_by(joiner->find_gossip, &target, joiner->wake_fd, &lookup, nullptr) ==
+                0) {
             rf_lookup_free(seed->lookup);
             seed_reset(joiner, seed);
             seed->lookup = lookup;
@@ -967,7 +968,7 @@ void rf_joiner_heard(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_
                                     rf_serf_is_healthy_at(joiner->serf, address))) {
         return;
     }
-    struct rf_joiner_heard *slot = NULL;
+    struct rf_joiner_heard *slot = nullptr;
     for (size_t i = 0; i < RF_JOIN_HEARD_MAX; i++) {
         if (joiner->heard[i].until_ns <= now_ns) {
             slot = &joiner->heard[i];
@@ -977,8 +978,9 @@ void rf_joiner_heard(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_
     }
     uint64_t join_id;
     joiner->now_ns = now_ns;
-    if (slot != NULL && (query_again(joiner, address) ||
-                         rf_serf_join(joiner->serf, now_ns, address, 1, &join_id, NULL) == 0)) {
+    if (slot != nullptr &&
+        (query_again(joiner, address) ||
+         rf_serf_join(joiner->serf, now_ns, address, 1, &join_id, nullptr) == 0)) {
         *slot = (struct rf_joiner_heard){*address, now_ns + RF_JOIN_PAUSE_MIN_NS};
     }
 }

@@ -76,7 +76,7 @@ static int note(struct rf_key_query *query, enum record_kind kind, struct rf_sli
                                    .name_size = name.size,
                                    .payload_size = payload.size,
                                    .bytes = malloc(name.size + 1 + payload.size)};
-    if (record.bytes == NULL) {
+    if (record.bytes == nullptr) {
         return -ENOMEM;
     }
     memcpy(record.bytes, name.data, name.size); /* names are never empty */
@@ -97,7 +97,7 @@ static int note_expected(struct rf_gossip *gossip, struct rf_key_query *query)
     while (code == 0 && rf_serf_member_next(gossip->serf, &cursor, &member)) {
         if (member.status == RF_SERF_ALIVE || member.status == RF_SERF_LEAVING) {
             code = note(query, RECORD_EXPECTED, rf_slice(member.name, member.name_size),
-                        rf_slice(NULL, 0));
+                        rf_slice(nullptr, 0));
         } else if (member.status == RF_SERF_FAILED && query->failed_members_count++ == 0) {
             (void)snprintf(query->failed_member, sizeof(query->failed_member), "%s", member.name);
             rf_text_clean(query->failed_member);
@@ -127,7 +127,7 @@ static int query_begin(struct rf_gossip *gossip, uint64_t now_ns, void *argument
         return rf_error_prefix(err, code, "gossip");
     }
     size_t slot = 0;
-    while (gossip->key_queries[slot] != NULL) {
+    while (gossip->key_queries[slot] != nullptr) {
         slot++;
         RF_ASSERT(slot < RF_SERF_OWN_QUERIES_MAX); /* the state machine has the same limit */
     }
@@ -138,17 +138,17 @@ static int query_begin(struct rf_gossip *gossip, uint64_t now_ns, void *argument
 static struct rf_key_query **find(struct rf_gossip *gossip, uint64_t own_query_id)
 {
     for (size_t i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
-        if (gossip->key_queries[i] != NULL && gossip->key_queries[i]->id == own_query_id) {
+        if (gossip->key_queries[i] != nullptr && gossip->key_queries[i]->id == own_query_id) {
             return &gossip->key_queries[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void rf_driver_key_query_response(struct rf_gossip *gossip, const struct rf_output *output)
 {
     struct rf_key_query **slot = find(gossip, output->own_query_id);
-    RF_ASSERT(slot != NULL); /* RF_OUTPUT_QUERY_DONE is the last output of a query */
+    RF_ASSERT(slot != nullptr); /* RF_OUTPUT_QUERY_DONE is the last output of a query */
     /* A failed allocation is like a lost packet. */
     (void)note(*slot, output->is_ack ? RECORD_ACK : RECORD_ANSWER,
                rf_slice(output->name, output->name_size),
@@ -158,18 +158,18 @@ void rf_driver_key_query_response(struct rf_gossip *gossip, const struct rf_outp
 void rf_driver_key_query_done(struct rf_gossip *gossip, const struct rf_output *output)
 {
     struct rf_key_query **slot = find(gossip, output->own_query_id);
-    RF_ASSERT(slot != NULL);
+    RF_ASSERT(slot != nullptr);
     struct rf_key_query *query = *slot;
-    *slot = NULL;
-    rf_driver_call_end(query, 0, NULL); /* a timeout shows in the report */
+    *slot = nullptr;
+    rf_driver_call_end(query, 0, nullptr); /* a timeout shows in the report */
 }
 
 void rf_driver_key_queries_close(struct rf_gossip *gossip)
 {
     for (size_t i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
         struct rf_key_query *query = gossip->key_queries[i];
-        gossip->key_queries[i] = NULL;
-        if (query != NULL) {
+        gossip->key_queries[i] = nullptr;
+        if (query != nullptr) {
             struct rf_error err;
             int code = rf_error_set(&err, -ESHUTDOWN,
                                     "gossip: the node left before all nodes had responded");
@@ -205,12 +205,12 @@ static int prepare(const struct rf_gossip_keys_request *request, struct rf_key_q
     }
     uint8_t key[RF_KEY_SIZE_MAX];
     int key_size = 0;
-    if ((request->key == NULL) != is_list_op(request->op)) {
+    if ((request->key == nullptr) != is_list_op(request->op)) {
         return rf_error_set(err, -EINVAL,
-                            request->key == NULL ? "keys: no key given, expected one"
-                                                 : "keys: list does not take a key");
+                            request->key == nullptr ? "keys: no key given, expected one"
+                                                    : "keys: list does not take a key");
     }
-    if (request->key != NULL) {
+    if (request->key != nullptr) {
         key_size = rf_key_parse(request->key, strlen(request->key), key, err);
         if (key_size < 0) {
             return rf_error_prefix(err, key_size, "keys");
@@ -266,7 +266,7 @@ static bool read_fingerprint(struct rf_slice text, char fingerprint[RF_KEY_FINGE
         return strspn(fingerprint, "0123456789abcdef") == text.size;
     }
     uint8_t key[RF_KEY_SIZE_MAX];
-    const int size = rf_key_parse((const char *)text.data, text.size, key, NULL);
+    const int size = rf_key_parse((const char *)text.data, text.size, key, nullptr);
     if (size > 0) {
         rf_key_fingerprint(rf_slice(key, (size_t)size), fingerprint);
         explicit_bzero(key, sizeof(key));
@@ -282,10 +282,10 @@ static struct rf_gossip_keys_key *key_find(struct report *report, const char *fi
         }
     }
     if (report->head.keys_count == RF_GOSSIP_KEYS_REPORTED_MAX) {
-        return NULL;
+        return nullptr;
     }
     struct rf_gossip_keys_key *key = &report->keys[report->head.keys_count++];
-    *key = (struct rf_gossip_keys_key){0};
+    *key = (struct rf_gossip_keys_key){};
     memcpy(key->fingerprint, fingerprint, sizeof(key->fingerprint));
     return key;
 }
@@ -299,8 +299,8 @@ static void count_keys(struct report *report, const struct rf_serf_key_response 
     while (node->keys_count < RF_GOSSIP_KEYS_MAX && rf_cursor_next_raw(&cursor, &text)) {
         char *fingerprint = node->fingerprints[node->keys_count];
         struct rf_gossip_keys_key *key =
-            read_fingerprint(text, fingerprint) ? key_find(report, fingerprint) : NULL;
-        if (key == NULL) {
+            read_fingerprint(text, fingerprint) ? key_find(report, fingerprint) : nullptr;
+        if (key == nullptr) {
             continue;
         }
         key->nodes_count++;
@@ -313,7 +313,7 @@ static void count_keys(struct report *report, const struct rf_serf_key_response 
 
 static enum rf_key_store read_store(struct rf_slice message)
 {
-    for (int i = 0; rf_key_store_names[i] != NULL; i++) {
+    for (int i = 0; rf_key_store_names[i] != nullptr; i++) {
         if (rf_slice_equal_text(message, rf_key_store_names[i])) {
             return (enum rf_key_store)i;
         }
@@ -383,7 +383,7 @@ static int make_report(const struct rf_key_query *query, bool is_list,
     }
     size_t nodes_size = count * sizeof(struct rf_gossip_keys_node);
     struct report *report = malloc(sizeof(*report) + nodes_size + texts_size);
-    if (report == NULL) {
+    if (report == nullptr) {
         return -ENOMEM;
     }
     report->head =
@@ -406,7 +406,7 @@ static int make_report(const struct rf_key_query *query, bool is_list,
 int rf_gossip_keys_query(struct rf_gossip *gossip, const struct rf_gossip_keys_request *request,
                          struct rf_gossip_keys_report **ret_report, struct rf_error *err)
 {
-    struct rf_key_query query = {0};
+    struct rf_key_query query = {};
     const uint32_t timeout_ms = request->timeout_ms == 0 ? QUERY_TIMEOUT_MS : request->timeout_ms;
     int code = prepare(request, &query, err);
     if (code == 0) {
@@ -422,7 +422,7 @@ int rf_gossip_keys_query(struct rf_gossip *gossip, const struct rf_gossip_keys_r
 
 void rf_gossip_keys_report_free(struct rf_gossip_keys_report *report)
 {
-    if (report != NULL) {
+    if (report != nullptr) {
         struct report *all = (struct report *)report; /* `head` is the first field */
         explicit_bzero(all->keys, sizeof(all->keys));
         free(all);

@@ -26,7 +26,7 @@ static const char *op_name(const struct rf_key_job *job)
         [RF_KEY_USE] = "use",
         [RF_KEY_REMOVE] = "remove",
     };
-    return job->reload != NULL ? "reload" : names[job->op];
+    return job->reload != nullptr ? "reload" : names[job->op];
 }
 
 static void log_done(struct rf_gossip *gossip, const struct rf_key_job *job, int code,
@@ -40,7 +40,7 @@ static void log_done(struct rf_gossip *gossip, const struct rf_key_job *job, int
         rf_driver_log(gossip, RF_TOPIC_KEYS, RF_LOG_INFO,
                       "keys_changed operation=%s by=%s keys=%zu written=%s", op_name(job),
                       job->requested_by, rf_keyring_count(gossip->keyring),
-                      gossip->keyring_thread != NULL ? "yes" : "no");
+                      gossip->keyring_thread != nullptr ? "yes" : "no");
     }
 }
 
@@ -65,7 +65,7 @@ static enum rf_key_store store_of(const struct rf_gossip *gossip)
     if (gossip->encryption != RF_ENCRYPTION_REQUIRE) {
         return RF_KEY_STORE_PLAINTEXT;
     }
-    if (gossip->keyring_thread == NULL) {
+    if (gossip->keyring_thread == nullptr) {
         return RF_KEY_STORE_MEMORY;
     }
     return gossip->locks_keys ? RF_KEY_STORE_LOCKED : RF_KEY_STORE_FILE;
@@ -85,7 +85,7 @@ void rf_driver_keys_configure(struct rf_gossip *gossip)
     gossip->keyring_generation++;
     pthread_mutex_unlock(&gossip->shared_mutex);
     const char *refusal =
-        gossip->locks_keys ? "this node takes keys only from its keyring file" : NULL;
+        gossip->locks_keys ? "this node takes keys only from its keyring file" : nullptr;
     rf_serf_refuse_key_queries(gossip->serf, gossip->encryption != RF_ENCRYPTION_REQUIRE
                                                  ? "this node still accepts plaintext gossip"
                                                  : refusal);
@@ -109,14 +109,14 @@ static void job_end(struct rf_gossip *gossip, uint64_t now_ns, int code, const s
     const struct rf_key_job job = gossip->key_jobs[0];
     memmove(&gossip->key_jobs[0], &gossip->key_jobs[1],
             --gossip->key_jobs_count * sizeof(gossip->key_jobs[0]));
-    gossip->key_jobs[gossip->key_jobs_count] = (struct rf_key_job){0}; /* it may hold a key */
+    gossip->key_jobs[gossip->key_jobs_count] = (struct rf_key_job){}; /* it may hold a key */
     if (job.op == RF_KEY_FINGERPRINTS) {
         list(gossip, now_ns, job.request_id,
              code == 0 ? RF_KEY_STORE_FILE : RF_KEY_STORE_READ_ONLY);
         return;
     }
     log_done(gossip, &job, code, err);
-    if (job.reload != NULL) {
+    if (job.reload != nullptr) {
         rf_driver_call_end(job.reload, code, err);
         return;
     }
@@ -125,7 +125,7 @@ static void job_end(struct rf_gossip *gossip, uint64_t now_ns, int code, const s
     }
     if (gossip->is_open) {
         const struct rf_serf_key_result result = {.is_done = code == 0,
-                                                  .message = code == 0 ? NULL : err->text};
+                                                  .message = code == 0 ? nullptr : err->text};
         rf_serf_key_done(gossip->serf, now_ns, job.request_id, &result);
     }
 }
@@ -173,7 +173,7 @@ static void jobs_do(struct rf_gossip *gossip, uint64_t now_ns)
 {
     while (gossip->key_jobs_count > 0 && !gossip->is_keyring_busy) {
         const struct rf_key_job *job = &gossip->key_jobs[0];
-        if (job->reload != NULL) {
+        if (job->reload != nullptr) {
             gossip->is_keyring_busy = true;
             rf_keyring_thread_load(gossip->keyring_thread);
             return;
@@ -183,10 +183,10 @@ static void jobs_do(struct rf_gossip *gossip, uint64_t now_ns)
             rf_keyring_thread_check(gossip->keyring_thread);
             return;
         }
-        struct rf_error err = {0};
+        struct rf_error err = {};
         struct rf_keyring *next;
         int code = ring_prepare(gossip, job, &next, &err);
-        if (code == 0 && gossip->keyring_thread != NULL) {
+        if (code == 0 && gossip->keyring_thread != nullptr) {
             gossip->is_keyring_busy = true;
             rf_keyring_thread_save(gossip->keyring_thread, next);
             return;
@@ -222,12 +222,12 @@ void rf_driver_key_request(struct rf_gossip *gossip, uint64_t now_ns,
 static int reload_begin(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
                         struct rf_error *err)
 {
-    if (gossip->keyring_thread == NULL) {
+    if (gossip->keyring_thread == nullptr) {
         return rf_error_set(err, -ENOENT, "gossip: this node has no keyring file");
     }
     size_t readings = 0;
     for (size_t i = 0; i < gossip->key_jobs_count; i++) {
-        readings += gossip->key_jobs[i].reload != NULL;
+        readings += gossip->key_jobs[i].reload != nullptr;
     }
     if (readings == RF_KEY_JOBS_MAX - RF_SERF_KEY_REQUESTS_MAX) {
         return rf_error_set(err, RF_ELIMIT,
@@ -256,12 +256,12 @@ int rf_gossip_keyring_check(const char *path, struct rf_error *err)
 int rf_gossip_keyring_update(struct rf_gossip *gossip, uint64_t *generation,
                              struct rf_keyring **keyring)
 {
-    struct rf_keyring *copy = NULL;
+    struct rf_keyring *copy = nullptr;
     int code = 0;
     pthread_mutex_lock(&gossip->shared_mutex);
     const uint64_t current = gossip->keyring_generation;
     if (current != *generation && rf_keyring_count(gossip->keyring) > 0) {
-        code = rf_keyring_copy(gossip->keyring, &copy, NULL);
+        code = rf_keyring_copy(gossip->keyring, &copy, nullptr);
     }
     pthread_mutex_unlock(&gossip->shared_mutex);
     if (code == 0 && current != *generation) {
@@ -275,7 +275,7 @@ int rf_gossip_keyring_update(struct rf_gossip *gossip, uint64_t *generation,
 int rf_gossip_keys_reload(struct rf_gossip *gossip, struct rf_error *err)
 {
     uint8_t nothing = 0; /* the call takes no argument */
-    return rf_driver_call_long(gossip, reload_begin, NULL, &nothing, sizeof(nothing),
+    return rf_driver_call_long(gossip, reload_begin, nullptr, &nothing, sizeof(nothing),
                                RELOAD_TIMEOUT_MS, err);
 }
 
@@ -292,7 +292,7 @@ void rf_driver_keys_poll(struct rf_gossip *gossip, uint64_t now_ns)
         return;
     }
     gossip->is_keyring_busy = false;
-    if (code == 0 && next != NULL) {
+    if (code == 0 && next != nullptr) {
         ring_replace(gossip, next);
     } else {
         rf_keyring_free(next);
@@ -306,7 +306,7 @@ static void jobs_drop(struct rf_gossip *gossip, size_t kept)
 {
     while (gossip->key_jobs_count > kept) {
         const struct rf_key_job *job = &gossip->key_jobs[--gossip->key_jobs_count];
-        if (job->reload != NULL) {
+        if (job->reload != nullptr) {
             struct rf_error err;
             int code = rf_error_set(&err, -ESHUTDOWN, "gossip: the node has left");
             rf_driver_call_end(job->reload, code, &err);

@@ -53,7 +53,7 @@ void rf_driver_log_notice(struct rf_gossip *gossip, const struct rf_output *outp
     char address[RF_ADDRESS_TEXT_SIZE];
     rf_text_quote(output->name, name);
     rf_address_format(&output->address, address);
-    const char *text = output->text == NULL ? "" : output->text;
+    const char *text = output->text == nullptr ? "" : output->text;
     switch (output->notice) {
     case RF_NOTICE_CONFLICT:
         rf_driver_log(

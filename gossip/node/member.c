@@ -177,7 +177,7 @@ void rf_driver_review_weight(struct rf_gossip *gossip, uint64_t now_ns)
     const struct rf_weight_stats weights = count_members(gossip->serf, tags);
     if (rf_weight_stats_wants_go_weight(&weights)) {
         (void)announce_with(gossip, now_ns, tags, go_weight,
-                            NULL); /* only a Go registry needs it */
+                            nullptr); /* only a Go registry needs it */
     }
 }
 
@@ -189,12 +189,13 @@ void rf_driver_give_up_keys(struct rf_gossip *gossip, uint64_t now_ns)
     uint8_t bytes[RF_META_SIZE_MAX];
     const int size =
         rf_driver_tags_with(rf_slice(gossip->advertise.meta, gossip->advertise.meta_size),
-                            (struct rf_gossip_tag){"replicas", "0"}, bytes, NULL);
+                            (struct rf_gossip_tag){"replicas", "0"}, bytes, nullptr);
     const struct rf_slice tags = rf_slice(bytes, size < 0 ? 0 : (size_t)size);
     if (size >= 0 && count_members(gossip->serf, tags).go_registry.size == 0) {
         const bool has_weight = rf_tags_value(tags, "weight").size > 0;
         const struct rf_gossip_tag weight = {"weight", has_weight ? "0" : ""};
-        (void)announce_with(gossip, now_ns, tags, weight, NULL); /* the leave moves them anyway */
+        (void)announce_with(gossip, now_ns, tags, weight,
+                            nullptr); /* the leave moves them anyway */
     }
 }
 
@@ -220,7 +221,7 @@ static int set_tags(struct rf_gossip *gossip, uint64_t now_ns, void *argument, s
     }
     uint8_t bytes[RF_META_SIZE_MAX];
     const struct rf_weight_stats weights =
-        gossip->checks_weight ? count_members(gossip->serf, tags) : (struct rf_weight_stats){0};
+        gossip->checks_weight ? count_members(gossip->serf, tags) : (struct rf_weight_stats){};
     int code = rf_weight_stats_check(&weights, err);
     if (rf_weight_stats_wants_go_weight(&weights)) {
         code = rf_driver_tags_with(tags, go_weight, bytes, err);
@@ -241,7 +242,7 @@ static int set_tags(struct rf_gossip *gossip, uint64_t now_ns, void *argument, s
 int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tags,
                        size_t tags_count, struct rf_error *err)
 {
-    struct tags_argument argument = {0};
+    struct tags_argument argument = {};
     int size = rf_driver_tags_encode(tags, tags_count, argument.bytes, err);
     if (size < 0) {
         return size;
@@ -318,7 +319,7 @@ static bool count_list(const struct rf_gossip *gossip, struct rf_slice list,
     bool has_others = false;
     struct rf_push_node_state node;
     struct rf_unpacker nodes = rf_unpacker(list);
-    while (rf_stream_next_node(&nodes, &node, NULL)) {
+    while (rf_stream_next_node(&nodes, &node, nullptr)) {
         has_others |= !rf_slice_equal_text(node.name, gossip->name) ||
                       !rf_address_equal(&node.address, &gossip->advertised);
         if (node.state == RF_NODE_ALIVE || node.state == RF_NODE_SUSPECT) {
@@ -330,7 +331,7 @@ static bool count_list(const struct rf_gossip *gossip, struct rf_slice list,
 
 bool rf_driver_lists_others(const struct rf_gossip *gossip, struct rf_slice list)
 {
-    return count_list(gossip, list, &(struct rf_weight_stats){0});
+    return count_list(gossip, list, &(struct rf_weight_stats){});
 }
 
 int rf_driver_settle_weight(struct rf_gossip *gossip, uint64_t now_ns,

@@ -99,7 +99,7 @@ static struct rf_gossip_event *event_new(enum rf_gossip_event_kind kind,
     size_t tags_size = measure->tags_count * sizeof(struct rf_gossip_tag);
     struct rf_gossip_event *event =
         malloc(sizeof(*event) + members_size + tags_size + measure->text_size);
-    if (event != NULL) {
+    if (event != nullptr) {
         char *at = (char *)(event + 1);
         ret_writer->members = (void *)at;
         ret_writer->tags = (void *)(at + members_size);
@@ -112,16 +112,16 @@ static struct rf_gossip_event *event_new(enum rf_gossip_event_kind kind,
 
 struct rf_gossip_event *rf_member_event_resync_new(const struct rf_serf *serf)
 {
-    struct measure measure = {0};
+    struct measure measure = {};
     struct rf_serf_member_view member;
     size_t cursor = 0;
     while (rf_serf_member_next(serf, &cursor, &member)) {
         measure_member(&measure, &member);
     }
-    struct writer writer = {0};
+    struct writer writer = {};
     struct rf_gossip_event *event = event_new(RF_GOSSIP_EVENT_RESYNC, &measure, &writer);
-    if (event == NULL) {
-        return NULL;
+    if (event == nullptr) {
+        return nullptr;
     }
     cursor = 0;
     while (rf_serf_member_next(serf, &cursor, &member)) {
@@ -134,13 +134,13 @@ struct rf_gossip_event *rf_member_event_resync_new(const struct rf_serf *serf)
 struct rf_gossip_event *rf_member_event_new(enum rf_gossip_event_kind kind,
                                             const struct rf_serf_member_view *member)
 {
-    struct measure measure = {0};
-    if (member != NULL) {
+    struct measure measure = {};
+    if (member != nullptr) {
         measure_member(&measure, member);
     }
-    struct writer writer = {0};
+    struct writer writer = {};
     struct rf_gossip_event *event = event_new(kind, &measure, &writer);
-    if (event != NULL && member != NULL) {
+    if (event != nullptr && member != nullptr) {
         write_member(&writer, member);
     }
     return event;
@@ -154,12 +154,12 @@ const char *rf_gossip_member_tag(const struct rf_gossip_member *member, const ch
             return member->tags[i - 1].value;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void rf_gossip_members_free(struct rf_gossip_members *members)
 {
-    if (members != NULL) {
+    if (members != nullptr) {
         free(RF_CONTAINER(members, struct rf_gossip_event, members));
     }
 }

@@ -36,7 +36,7 @@ static bool is_registry(const struct rf_push_node_state *node)
 static struct rf_slice placement_of(const struct rf_push_node_state *node, bool *ret_is_go)
 {
     if (!is_running(node) || !is_registry(node)) {
-        return rf_slice(NULL, 0);
+        return rf_slice(nullptr, 0);
     }
     const struct rf_slice placement = rf_tags_value(node->meta, RF_PLACEMENT_TAG);
     *ret_is_go = placement.size == 0 &&
@@ -51,10 +51,11 @@ static int judge(const struct rf_gossip *gossip, struct rf_slice list, struct rf
         rf_slice(gossip->advertise.meta, gossip->advertise.meta_size), RF_PLACEMENT_TAG);
     int agreeing_lead = 0;
     bool has_go_registry = false;
-    struct rf_slice name = {0};
-    struct rf_slice theirs = {0};
+    struct rf_slice name = {};
+    struct rf_slice theirs = {};
     struct rf_push_node_state node;
-    for (struct rf_unpacker nodes = rf_unpacker(list); rf_stream_next_node(&nodes, &node, NULL);) {
+    for (struct rf_unpacker nodes = rf_unpacker(list);
+         rf_stream_next_node(&nodes, &node, nullptr);) {
         bool is_go = false;
         const struct rf_slice placement = placement_of(&node, &is_go);
         if (placement.size == 0 || rf_slice_equal_text(node.name, gossip->name)) {
@@ -102,7 +103,8 @@ static bool is_other_cluster_with_members(const struct rf_gossip *gossip, struct
 {
     bool has_members = false;
     struct rf_push_node_state node;
-    for (struct rf_unpacker nodes = rf_unpacker(list); rf_stream_next_node(&nodes, &node, NULL);) {
+    for (struct rf_unpacker nodes = rf_unpacker(list);
+         rf_stream_next_node(&nodes, &node, nullptr);) {
         if (is_running(&node) && rf_slice_equal_text(node.name, gossip->name)) {
             return false;
         }
@@ -123,12 +125,13 @@ static bool is_still_empty(struct rf_gossip *gossip)
 static bool replaces_a_registry(const struct rf_gossip *gossip, struct rf_slice list)
 {
     const struct rf_placement_check *check = &gossip->placement_check;
-    if (gossip->joiner.seeds_count > 0 || check->has_had_members == NULL ||
+    if (gossip->joiner.seeds_count > 0 || check->has_had_members == nullptr ||
         rf_serf_has_exchanged(gossip->serf) || check->has_had_members(check->context)) {
         return false;
     }
     struct rf_push_node_state node;
-    for (struct rf_unpacker nodes = rf_unpacker(list); rf_stream_next_node(&nodes, &node, NULL);) {
+    for (struct rf_unpacker nodes = rf_unpacker(list);
+         rf_stream_next_node(&nodes, &node, nullptr);) {
         if (is_registry(&node) && rf_address_is_same(&node.address, &gossip->advertised)) {
             return true;
         }
@@ -140,7 +143,7 @@ int rf_driver_check_placement(struct rf_gossip *gossip, uint64_t now_ns,
                               const struct rf_stream_result *result)
 {
     struct rf_placement_check *check = &gossip->placement_check;
-    if (result->message == NULL || result->message->type != RF_MESSAGE_PUSH_PULL) {
+    if (result->message == nullptr || result->message->type != RF_MESSAGE_PUSH_PULL) {
         return 0;
     }
     const struct rf_slice list = result->message->push_pull.nodes;

@@ -16,7 +16,7 @@
 static void lose(struct rf_driver_snapshot *snapshot)
 {
     free(snapshot->bytes);
-    snapshot->bytes = NULL;
+    snapshot->bytes = nullptr;
     snapshot->size = 0;
     snapshot->has_lost_records = true;
 }
@@ -28,10 +28,10 @@ static void put(struct rf_gossip *gossip, const uint8_t *record, size_t size)
         rf_counter_add(&gossip->counters.snapshot_records_dropped, 1);
         return;
     }
-    if (snapshot->bytes == NULL) {
+    if (snapshot->bytes == nullptr) {
         snapshot->bytes = malloc(RF_SNAPSHOT_BATCH_SIZE);
     }
-    if (snapshot->bytes == NULL || size > RF_SNAPSHOT_BATCH_SIZE - snapshot->size) {
+    if (snapshot->bytes == nullptr || size > RF_SNAPSHOT_BATCH_SIZE - snapshot->size) {
         lose(snapshot);
         rf_counter_add(&gossip->counters.snapshot_records_dropped, 1);
         return;
@@ -44,7 +44,7 @@ static void put(struct rf_gossip *gossip, const uint8_t *record, size_t size)
 void rf_driver_snapshot_member(struct rf_gossip *gossip, const struct rf_output *output)
 {
     struct rf_slice name = rf_slice(output->name, output->name_size);
-    if (gossip->snapshot.file == NULL || rf_slice_equal_text(name, gossip->name)) {
+    if (gossip->snapshot.file == nullptr || rf_slice_equal_text(name, gossip->name)) {
         return;
     }
     uint8_t record[RF_SNAPSHOT_RECORD_SIZE_MAX];
@@ -86,30 +86,30 @@ static struct rf_snapshot_batch *batch_next(struct rf_gossip *gossip)
     put_clocks(gossip);
     if (!snapshot->has_lost_records && !rf_snapshot_file_wants_full(snapshot->file)) {
         struct rf_snapshot_batch *batch =
-            snapshot->size == 0 ? NULL
+            snapshot->size == 0 ? nullptr
                                 : rf_snapshot_batch_new(snapshot->bytes, snapshot->size, false);
-        snapshot->has_lost_records = batch == NULL && snapshot->size > 0;
+        snapshot->has_lost_records = batch == nullptr && snapshot->size > 0;
         if (snapshot->size > 0) {
-            snapshot->bytes = NULL;
+            snapshot->bytes = nullptr;
             snapshot->size = 0;
         }
         return batch;
     }
     lose(snapshot); /* the full snapshot supersedes the records */
-    uint8_t *bytes = NULL;
+    uint8_t *bytes = nullptr;
     size_t size = 0;
     if (rf_serf_snapshot(gossip->serf, &bytes, &size) < 0) {
-        return NULL;
+        return nullptr;
     }
     struct rf_snapshot_batch *batch = rf_snapshot_batch_new(bytes, size, true);
-    snapshot->has_lost_records = batch == NULL;
+    snapshot->has_lost_records = batch == nullptr;
     return batch;
 }
 
 void rf_driver_snapshot_tick(struct rf_gossip *gossip, uint64_t now_ns)
 {
     struct rf_driver_snapshot *snapshot = &gossip->snapshot;
-    if (snapshot->file == NULL || now_ns < snapshot->next_ns) {
+    if (snapshot->file == nullptr || now_ns < snapshot->next_ns) {
         return;
     }
     snapshot->next_ns = now_ns + HANDOVER_NS;
@@ -117,7 +117,7 @@ void rf_driver_snapshot_tick(struct rf_gossip *gossip, uint64_t now_ns)
         return;
     }
     struct rf_snapshot_batch *batch = batch_next(gossip);
-    if (batch != NULL) {
+    if (batch != nullptr) {
         rf_snapshot_file_submit(snapshot->file, batch);
     }
 }
@@ -126,15 +126,16 @@ uint64_t rf_driver_snapshot_deadline_ns(const struct rf_gossip *gossip)
 {
     const struct rf_driver_snapshot *snapshot = &gossip->snapshot;
     bool has_something = snapshot->size > 0 || snapshot->has_lost_records;
-    return snapshot->file != NULL && has_something ? snapshot->next_ns : UINT64_MAX;
+    return snapshot->file != nullptr && has_something ? snapshot->next_ns : UINT64_MAX;
 }
 
 void rf_driver_snapshot_end(struct rf_gossip *gossip)
 {
     struct rf_driver_snapshot *snapshot = &gossip->snapshot;
-    if (snapshot->file != NULL) {
-        rf_snapshot_file_close(snapshot->file, gossip->serf != NULL ? batch_next(gossip) : NULL);
+    if (snapshot->file != nullptr) {
+        rf_snapshot_file_close(snapshot->file,
+                               gossip->serf != nullptr ? batch_next(gossip) : nullptr);
     }
     free(snapshot->bytes);
-    *snapshot = (struct rf_driver_snapshot){0};
+    *snapshot = (struct rf_driver_snapshot){};
 }

@@ -33,11 +33,11 @@ int rf_gossip_name_check(const char *name, struct rf_error *err)
 static int keys_set(struct rf_gossip *gossip, const struct rf_gossip_config *config,
                     struct rf_error *err)
 {
-    if (config->keyring_file != NULL && config->keys_count > 0) {
+    if (config->keyring_file != nullptr && config->keys_count > 0) {
         return rf_error_set(err, -EINVAL,
                             "gossip: both a key and a keyring file are set: use only one of them");
     }
-    int code = config->keyring_file == NULL
+    int code = config->keyring_file == nullptr
                    ? rf_keyring_new(&gossip->keyring, err)
                    : rf_keyring_file_load(config->keyring_file, &gossip->keyring, err);
     if (code < 0) {
@@ -56,7 +56,7 @@ static int keys_set(struct rf_gossip *gossip, const struct rf_gossip_config *con
                             rf_encryption_names[config->encryption]);
     }
     rf_counter_set(&gossip->counters.keys, rf_keyring_count(gossip->keyring));
-    size_t label_size = config->label == NULL ? 0 : strlen(config->label);
+    size_t label_size = config->label == nullptr ? 0 : strlen(config->label);
     if (label_size > RF_LABEL_SIZE_MAX) {
         return rf_error_set(err, -EINVAL, "gossip: label of %zu bytes, allowed 0..%d", label_size,
                             RF_LABEL_SIZE_MAX);
@@ -78,7 +78,7 @@ static int sockets_open(struct rf_gossip *gossip, const struct rf_gossip_config 
 {
     struct rf_host_port host_port;
     struct rf_address address;
-    int code = config->bind == NULL
+    int code = config->bind == nullptr
                    ? rf_error_set(err, -EINVAL, "gossip: no address to bind, expected HOST:PORT")
                    : rf_host_port_parse_bind(config->bind, RF_GOSSIP_PORT_DEFAULT, &host_port, err);
     if (code == 0) {
@@ -107,7 +107,7 @@ static int advertised_set(struct rf_gossip *gossip, const struct rf_gossip_confi
                           struct rf_error *err)
 {
     struct rf_address address = gossip->bound;
-    if (config->advertise != NULL && config->advertise[0] != '\0') {
+    if (config->advertise != nullptr && config->advertise[0] != '\0') {
         struct rf_host_port host_port;
         int code = rf_host_port_parse_bind(config->advertise, gossip->bound.port, &host_port, err);
         if (code == 0) {
@@ -168,7 +168,7 @@ static int serf_start(struct rf_gossip *gossip, const struct rf_gossip_config *c
     serf_config.swim.wall_ns = rf_clock_wall_ns();
     serf_config.is_encrypted = rf_keyring_count(gossip->keyring) > 0;
     serf_config.waits_for_name = config->waits_for_name;
-    serf_config.starts_hidden = config->checks_weight || config->is_established != NULL;
+    serf_config.starts_hidden = config->checks_weight || config->is_established != nullptr;
     serf_config.restore = restore;
     code = rf_serf_new(&serf_config, rf_random_seed(), now_ns, &gossip->serf, err);
     if (code < 0) {
@@ -184,7 +184,7 @@ static int serf_start(struct rf_gossip *gossip, const struct rf_gossip_config *c
         .counters = &gossip->counters,
         .replay = &gossip->streams_replay,
         .timeout_ns = serf_config.swim.tcp_timeout_ns,
-        .on_peer_stream = config->on_peer_stream != NULL ? accept_peer_stream : NULL,
+        .on_peer_stream = config->on_peer_stream != nullptr ? accept_peer_stream : nullptr,
         .on_peer_stream_context = gossip,
         .peer_byte = RF_GOSSIP_PEER_STREAM_BYTE,
     };
@@ -215,8 +215,8 @@ static int check_previous_are_local(const struct rf_previous_nodes *previous, st
 static int serf_restore(struct rf_gossip *gossip, const struct rf_gossip_config *config,
                         const uint8_t *meta, size_t meta_size, struct rf_error *err)
 {
-    if (config->data_dir == NULL) {
-        return serf_start(gossip, config, meta, meta_size, NULL, err);
+    if (config->data_dir == nullptr) {
+        return serf_start(gossip, config, meta, meta_size, nullptr, err);
     }
     struct rf_snapshot restore;
     int code = rf_snapshot_file_open(config->data_dir, &gossip->log, &gossip->counters,
@@ -259,8 +259,8 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
     size_t alignment = _Alignof(struct rf_gossip);
     size_t size = (sizeof(struct rf_gossip) + alignment - 1) / alignment * alignment;
     struct rf_gossip *gossip = aligned_alloc(alignment, size);
-    if (gossip == NULL) {
-        return NULL;
+    if (gossip == nullptr) {
+        return nullptr;
     }
     memset(gossip, 0, size);
     gossip->log = config->log;
@@ -270,7 +270,7 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
         (struct rf_placement_check){.is_established = config->is_established,
                                     .has_had_members = config->has_had_members,
                                     .context = config->is_established_context,
-                                    .is_pending = config->is_established != NULL,
+                                    .is_pending = config->is_established != nullptr,
                                     .started_ns = rf_clock_boot_ns()};
     gossip->locks_keys = config->locks_keys;
     atomic_init(&gossip->encryption_wanted, config->encryption);
@@ -287,8 +287,8 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
     gossip->sockets = (struct rf_gossip_sockets){.udp_fd = -1, .tcp_fd = -1};
     gossip->accept_resume_ns = UINT64_MAX;
     gossip->resync_retry_ns = UINT64_MAX;
-    pthread_mutex_init(&gossip->call_mutex, NULL);
-    pthread_mutex_init(&gossip->shared_mutex, NULL);
+    pthread_mutex_init(&gossip->call_mutex, nullptr);
+    pthread_mutex_init(&gossip->shared_mutex, nullptr);
     gossip->keyring_generation = 1;
     sem_init(&gossip->left, 0, 0);
     return gossip;
@@ -344,7 +344,7 @@ static int start(struct rf_gossip *gossip, const struct rf_gossip_config *config
     strcpy(gossip->name, config->name);
     gossip->advertise.finds_server = config->finds_server;
     gossip->advertise.is_cluster_on_loopback =
-        config->finds_server && config->bind != NULL && rf_entry_is_loopback(config->bind);
+        config->finds_server && config->bind != nullptr && rf_entry_is_loopback(config->bind);
     gossip->advertise.peer = rf_first_peer(config->seeds, config->seeds_count);
     const int meta_size = first_tags(gossip, config, meta, err);
     if (meta_size < 0) {
@@ -362,7 +362,7 @@ static int start(struct rf_gossip *gossip, const struct rf_gossip_config *config
     gossip->fork_guard =
         (struct rf_fork_guard){.sockets = &gossip->sockets, .streams = gossip->streams};
     code = rf_fork_guard_add(&gossip->fork_guard, err);
-    if (code == 0 && config->keyring_file != NULL) {
+    if (code == 0 && config->keyring_file != nullptr) {
         code = rf_keyring_thread_new(config->keyring_file, gossip->wake_fd, &gossip->keyring_thread,
                                      err);
     }
@@ -388,7 +388,7 @@ int rf_gossip_start(const struct rf_gossip_config *config, struct rf_gossip **re
                     struct rf_error *err)
 {
     struct rf_gossip *gossip = gossip_new(config);
-    if (gossip == NULL) {
+    if (gossip == nullptr) {
         return rf_error_set(err, -ENOMEM, "gossip: out of memory for the node");
     }
     int code = start(gossip, config, err);
@@ -402,13 +402,13 @@ int rf_gossip_start(const struct rf_gossip_config *config, struct rf_gossip **re
 
 void rf_gossip_free(struct rf_gossip *gossip)
 {
-    if (gossip == NULL) {
+    if (gossip == nullptr) {
         return;
     }
     if (gossip->has_thread) {
         atomic_store_explicit(&gossip->stop_wanted, true, memory_order_release);
         rf_driver_wake(gossip);
-        pthread_join(gossip->thread, NULL);
+        pthread_join(gossip->thread, nullptr);
     }
     rf_fork_guard_remove(&gossip->fork_guard);
     rf_driver_snapshot_end(gossip);

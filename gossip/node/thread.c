@@ -118,7 +118,7 @@ static void event_put(struct rf_gossip *gossip, enum rf_gossip_event_kind kind,
         return;
     }
     struct rf_gossip_event *event = rf_member_event_new(kind, member);
-    if (event != NULL) {
+    if (event != nullptr) {
         event_stamp(gossip, event);
     }
     rf_events_put(&gossip->events, event);
@@ -165,7 +165,7 @@ static void name_lost(struct rf_gossip *gossip, const struct rf_output *output)
                        address, RF_QUOTED(gossip->name));
     gossip->has_lost_name = true;
     gossip->close_wanted = true;
-    event_put(gossip, RF_GOSSIP_EVENT_NAME_LOST, NULL);
+    event_put(gossip, RF_GOSSIP_EVENT_NAME_LOST, nullptr);
 }
 
 static void output_do(struct rf_gossip *gossip, uint64_t now_ns, const struct rf_output *output)
@@ -219,7 +219,7 @@ static void output_do(struct rf_gossip *gossip, uint64_t now_ns, const struct rf
         rf_joiner_lost(&gossip->joiner, now_ns);
         rf_driver_snapshot_lost(gossip);
         if (gossip->has_consumer) {
-            rf_events_put(&gossip->events, NULL);
+            rf_events_put(&gossip->events, nullptr);
         }
         break;
     }
@@ -231,7 +231,7 @@ static void poll_state(struct rf_gossip *gossip)
     if (gossip->state != state) {
         RF_ASSERT(gossip->state != RF_GOSSIP_GONE);
         gossip->state = state;
-        if (gossip->on_state != NULL) {
+        if (gossip->on_state != nullptr) {
             gossip->on_state(gossip->on_state_context, state);
         }
     }
@@ -240,7 +240,7 @@ static void poll_state(struct rf_gossip *gossip)
 static void poll_server(struct rf_gossip *gossip)
 {
     const struct rf_server_address *server = &gossip->advertise.server;
-    if (gossip->on_server != NULL && !rf_server_address_equal(server, &gossip->server)) {
+    if (gossip->on_server != nullptr && !rf_server_address_equal(server, &gossip->server)) {
         gossip->server = *server;
         gossip->on_server(gossip->on_state_context, server);
     }
@@ -273,7 +273,7 @@ static void poll_isolation(struct rf_gossip *gossip)
     gossip->has_exchanged = has_exchanged;
     gossip->verified = verified;
     gossip->seed_registries_count = gossip->joiner.registries_count;
-    event_put(gossip, RF_GOSSIP_EVENT_ISOLATION, NULL);
+    event_put(gossip, RF_GOSSIP_EVENT_ISOLATION, nullptr);
 }
 
 /* Closes the sockets. The member list stays readable. */
@@ -285,7 +285,7 @@ static void node_close(struct rf_gossip *gossip)
     gossip->is_open = false;
     rf_fork_guard_remove(&gossip->fork_guard);
     rf_streams_free(gossip->streams);
-    gossip->streams = NULL;
+    gossip->streams = nullptr;
     rf_gossip_sockets_close(&gossip->sockets);
     gossip->accept_resume_ns = UINT64_MAX;
     rf_driver_keys_close(gossip);
@@ -314,7 +314,7 @@ static void outputs_do(struct rf_gossip *gossip, uint64_t now_ns)
         const struct rf_stream_result failure =
             gossip->failed_exchanges[--gossip->failed_exchanges_count];
         rf_serf_exchange_done(gossip->serf, now_ns, failure.exchange_id, failure.code, failure.text,
-                              NULL);
+                              nullptr);
     }
     poll_isolation(gossip);
     if (gossip->close_wanted) {
@@ -360,12 +360,12 @@ static bool opens_cluster(const struct rf_push_node_state *node)
 static bool lists_node(const struct rf_gossip *gossip, const struct rf_stream_message *message,
                        bool (*matches)(const struct rf_push_node_state *node))
 {
-    if (message == NULL || message->type != RF_MESSAGE_PUSH_PULL) {
+    if (message == nullptr || message->type != RF_MESSAGE_PUSH_PULL) {
         return false;
     }
     struct rf_push_node_state node;
     struct rf_unpacker nodes = rf_unpacker(message->push_pull.nodes);
-    while (rf_stream_next_node(&nodes, &node, NULL)) {
+    while (rf_stream_next_node(&nodes, &node, nullptr)) {
         if (node.state == RF_NODE_ALIVE && matches(&node) &&
             !rf_slice_equal_text(node.name, gossip->name)) {
             return true;
@@ -379,7 +379,7 @@ static void widen_bind(struct rf_gossip *gossip, uint64_t now_ns)
 {
     struct rf_gossip_sockets sockets;
     const struct rf_address any = rf_address_any(0);
-    if (rf_gossip_sockets_open(&any, &sockets, NULL) < 0) {
+    if (rf_gossip_sockets_open(&any, &sockets, nullptr) < 0) {
         return;
     }
     struct rf_advertise advertise = gossip->advertise;
@@ -387,9 +387,9 @@ static void widen_bind(struct rf_gossip *gossip, uint64_t now_ns)
     uint8_t meta[RF_META_SIZE_MAX];
     const int size =
         rf_advertise_set_tags(&advertise, rf_slice(gossip->advertise.meta, advertise.meta_size),
-                              meta, &gossip->log, NULL);
+                              meta, &gossip->log, nullptr);
     if (size < 0 || watch_sockets(gossip, &sockets) < 0 ||
-        rf_serf_move(gossip->serf, now_ns, &advertise.gossip.address, meta, (size_t)size, NULL) <
+        rf_serf_move(gossip->serf, now_ns, &advertise.gossip.address, meta, (size_t)size, nullptr) <
             0) {
         rf_gossip_sockets_close(&sockets);
         return;
@@ -520,7 +520,7 @@ static void refuse_list(struct rf_gossip *gossip, uint64_t now_ns,
 {
     if (result->type == RF_STREAM_RESULT_DONE) {
         rf_serf_exchange_done(gossip->serf, now_ns, result->exchange_id, -EPERM,
-                              "its cluster has another placement", NULL);
+                              "its cluster has another placement", nullptr);
     }
     rf_streams_close(gossip->streams, result->slot);
     atomic_store(&gossip->leave_wanted, true);
@@ -532,7 +532,7 @@ static void stream_result(struct rf_gossip *gossip, uint64_t now_ns,
 {
     RF_ASSERT(gossip->is_open);
     char text[RF_ADDRESS_TEXT_SIZE];
-    const uint8_t *reply = NULL;
+    const uint8_t *reply = nullptr;
     size_t reply_size = 0;
     if (gossip->advertise.is_cluster_on_loopback &&
         lists_node(gossip, result->message, opens_cluster)) {
@@ -549,7 +549,7 @@ static void stream_result(struct rf_gossip *gossip, uint64_t now_ns,
         refuse_list(gossip, now_ns, result);
         return;
     }
-    if (result->message != NULL &&
+    if (result->message != nullptr &&
         rf_driver_settle_weight(gossip, now_ns, result->message, &gossip->refusal) < 0) {
         node_close(gossip);
         return;
@@ -633,7 +633,7 @@ static void leave_begin(struct rf_gossip *gossip, uint64_t now_ns)
         return;
     }
     rf_driver_give_up_keys(gossip, now_ns);
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = rf_serf_leave(gossip->serf, now_ns, &err);
     RF_ASSERT(code == 0); /* this is the only call, and it runs once */
     outputs_do(gossip, now_ns);
@@ -658,7 +658,7 @@ static void poll_advertise(struct rf_gossip *gossip, uint64_t now_ns)
     }
     const struct rf_address *advertised =
         gossip->advertise.gossip.is_auto ? &gossip->advertise.gossip.address : &gossip->advertised;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (rf_serf_move(gossip->serf, now_ns, advertised, meta, meta_size, &err) < 0) {
         rf_log(&gossip->log, RF_LOG_ERROR,
                "address_not_changed error=\"%s\" next=\"retrying in 1 s\"", err.text);
@@ -707,7 +707,7 @@ static void call_serve(struct rf_gossip *gossip, uint64_t now_ns)
 {
     struct rf_call *call = rf_driver_call_run(gossip, now_ns);
     outputs_do(gossip, now_ns);
-    if (call != NULL) {
+    if (call != nullptr) {
         poll_state(gossip); /* on_state must not lag behind a status that the caller reads */
         rf_driver_call_answer(call);
     }
@@ -781,8 +781,8 @@ static void consumer_serve(struct rf_gossip *gossip)
     if (rf_events_wants_list(&gossip->events) &&
         (gossip->resync_retry_ns == UINT64_MAX || now_ns >= gossip->resync_retry_ns)) {
         struct rf_gossip_event *list = rf_member_event_resync_new(gossip->serf);
-        gossip->resync_retry_ns = list == NULL ? now_ns + RESYNC_PAUSE_NS : UINT64_MAX;
-        if (list != NULL) {
+        gossip->resync_retry_ns = list == nullptr ? now_ns + RESYNC_PAUSE_NS : UINT64_MAX;
+        if (list != nullptr) {
             rf_counter_add(&gossip->counters.resyncs, 1);
             rf_driver_log(gossip, RF_TOPIC_RESYNC, RF_LOG_INFO, "resync members=%zu",
                           list->members.count);
@@ -791,13 +791,13 @@ static void consumer_serve(struct rf_gossip *gossip)
             /* the event may have been lost; a list does not imply it */
             gossip->has_sent_joined = false;
             if (gossip->has_lost_name) { /* likewise */
-                event_put(gossip, RF_GOSSIP_EVENT_NAME_LOST, NULL);
+                event_put(gossip, RF_GOSSIP_EVENT_NAME_LOST, nullptr);
             }
         }
     }
     if (gossip->joiner.has_joined && !gossip->has_sent_joined) {
         gossip->has_sent_joined = true;
-        event_put(gossip, RF_GOSSIP_EVENT_JOINED, NULL);
+        event_put(gossip, RF_GOSSIP_EVENT_JOINED, nullptr);
     }
     rf_events_announce(&gossip->events);
 }
@@ -858,5 +858,5 @@ void *rf_driver_run(void *context)
             event_handle(gossip, &events[i]);
         }
     }
-    return NULL;
+    return nullptr;
 }

@@ -16,7 +16,8 @@ static bool is_own_state(const struct rf_serf *serf, const struct rf_stream_mess
     const struct rf_node *self = rf_swim_self(serf->swim);
     struct rf_push_node_state state;
     struct rf_unpacker nodes = rf_unpacker(reply->push_pull.nodes);
-    return reply->push_pull.header.nodes_count == 1 && rf_stream_next_node(&nodes, &state, NULL) &&
+    return reply->push_pull.header.nodes_count == 1 &&
+           rf_stream_next_node(&nodes, &state, nullptr) &&
            rf_slice_equal(state.name, self->link.name) &&
            rf_address_equal(&state.address, &self->address);
 }
@@ -45,7 +46,7 @@ static int merge(struct rf_serf *serf, const struct rf_address *peer, bool is_in
 static bool set_reply(struct rf_serf *serf, uint8_t *bytes, size_t size, const uint8_t **ret_reply,
                       size_t *ret_reply_size)
 {
-    RF_ASSERT(serf->reply == NULL);
+    RF_ASSERT(serf->reply == nullptr);
     serf->reply = bytes;
     *ret_reply = bytes;
     *ret_reply_size = size;
@@ -57,17 +58,18 @@ static bool accept_push_pull(struct rf_serf *serf, const struct rf_address *from
                              size_t *ret_reply_size)
 {
     /* Reply with the state before the merge. The peer merges it, and both end up equal. */
-    uint8_t *bytes = NULL;
+    uint8_t *bytes = nullptr;
     size_t size = 0;
     const bool is_join = message->push_pull.header.join;
     if (is_join) {
         rf_swim_open_claims(serf->swim, serf->now_ns, message);
     }
     int code = rf_serf_make_push_pull(serf, is_join, &bytes, &size);
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (merge(serf, from, true, message, &err) < 0) {
         rf_text_clean(err.text); /* it contains a node name */
-        rf_output_notice(&serf->out, RF_NOTICE_PUSH_PULL_FAIL, rf_slice(NULL, 0), NULL, err.text);
+        rf_output_notice(&serf->out, RF_NOTICE_PUSH_PULL_FAIL, rf_slice(nullptr, 0), nullptr,
+                         err.text);
     }
     return code == 0 && set_reply(serf, bytes, size, ret_reply, ret_reply_size);
 }
@@ -79,7 +81,7 @@ static bool accept_ping(struct rf_serf *serf, const struct rf_ping *ping, const 
     enum { ACK_SIZE_MAX = 64 };
     rf_serf_keep_announcing(serf); /* a registry may be verifying our claim: query/name_wait.c */
     uint8_t *bytes = malloc(ACK_SIZE_MAX);
-    if (bytes == NULL) {
+    if (bytes == nullptr) {
         serf->stats.serf_dropped_memory++;
         return false;
     }
@@ -140,7 +142,7 @@ static struct rf_slice sending_registry(const struct rf_stream_message *reply)
                    state.type == RF_SERF_PUSH_PULL &&
                    state.push_pull.registry.size <= RF_GOSSIP_NAME_SIZE_MAX
                ? state.push_pull.registry
-               : rf_slice(NULL, 0);
+               : rf_slice(nullptr, 0);
 }
 
 /* `reply` is read only if `code` is 0. */
@@ -150,7 +152,7 @@ static void push_pull_done(struct rf_serf *serf, const struct rf_swim_exchange *
     RF_ASSERT(exchange->purpose != RF_EXCHANGE_NONE && exchange->purpose != RF_EXCHANGE_PING);
     rf_swim_push_pull_done(serf->swim, serf->now_ns, exchange, code);
     if (exchange->purpose == RF_EXCHANGE_JOIN) {
-        struct rf_slice registry = rf_slice(NULL, 0);
+        struct rf_slice registry = rf_slice(nullptr, 0);
         if (code == 0) {
             announce(serf);
             registry = sending_registry(reply);
@@ -169,7 +171,7 @@ static void push_pull_done(struct rf_serf *serf, const struct rf_swim_exchange *
         const bool is_reused = exchange->is_name_check && code == -ECONNRESET;
         rf_output_notice(&serf->out,
                          is_reused ? RF_NOTICE_ADDRESS_REUSED : RF_NOTICE_PUSH_PULL_FAIL,
-                         rf_slice(NULL, 0), &exchange->address, text);
+                         rf_slice(nullptr, 0), &exchange->address, text);
     }
 }
 
@@ -177,9 +179,9 @@ static void push_pull_done(struct rf_serf *serf, const struct rf_swim_exchange *
 static void push_pull_after(struct rf_serf *serf, const struct rf_swim_exchange *ended)
 {
     const uint64_t id = rf_swim_push_pull(serf->swim, serf->now_ns, &ended->address,
-                                          rf_slice(NULL, 0), ended->purpose, ended->join_id);
+                                          rf_slice(nullptr, 0), ended->purpose, ended->join_id);
     if (id == 0) {
-        push_pull_done(serf, ended, RF_ELIMIT, "too many streams", NULL);
+        push_pull_done(serf, ended, RF_ELIMIT, "too many streams", nullptr);
         return;
     }
     rf_swim_exchange_find(serf->swim, id)->follows_preview = ended->is_preview;
@@ -189,7 +191,7 @@ static void push_pull_after(struct rf_serf *serf, const struct rf_swim_exchange 
 static void preview_done(struct rf_serf *serf, const struct rf_swim_exchange *preview)
 {
     if (serf->is_hidden) {
-        push_pull_done(serf, preview, RF_EMALFORMED, "the reply lists no members", NULL);
+        push_pull_done(serf, preview, RF_EMALFORMED, "the reply lists no members", nullptr);
         return;
     }
     push_pull_after(serf, preview);
@@ -199,8 +201,8 @@ static void exchange_done(struct rf_serf *serf, uint64_t exchange_id, int code, 
                           const struct rf_stream_message *reply)
 {
     struct rf_swim_exchange exchange;
-    bool is_ack = code == 0 && reply != NULL && reply->type == RF_MESSAGE_ACK;
-    const struct rf_ack *ack = is_ack ? &reply->ack : NULL;
+    bool is_ack = code == 0 && reply != nullptr && reply->type == RF_MESSAGE_ACK;
+    const struct rf_ack *ack = is_ack ? &reply->ack : nullptr;
     bool is_push_pull =
         rf_swim_exchange_done(serf->swim, serf->now_ns, exchange_id, code, ack, &exchange);
     rf_serf_on_age_reply(serf, exchange_id, ack);
@@ -211,32 +213,32 @@ static void exchange_done(struct rf_serf *serf, uint64_t exchange_id, int code, 
         push_pull_after(serf, &exchange);
         return;
     }
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (exchange.is_name_check && (code == 0 || code == -ECONNRESET)) {
         /* The right node also closes the stream without an ack if its port is full. */
         code = rf_error_set(&err, -ECONNRESET,
                             "the node there has another name, label or key, or too many "
                             "connections");
-    } else if (code == 0 && reply != NULL && reply->type == RF_MESSAGE_PUSH_PULL &&
+    } else if (code == 0 && reply != nullptr && reply->type == RF_MESSAGE_PUSH_PULL &&
                is_own_state(serf, reply)) {
         code = rf_error_set(&err, -ELOOP, "the address is this node's own");
-    } else if (code == 0 && reply != NULL && reply->type == RF_MESSAGE_PUSH_PULL) {
+    } else if (code == 0 && reply != nullptr && reply->type == RF_MESSAGE_PUSH_PULL) {
         if (exchange.is_preview) {
             preview_done(serf, &exchange);
             return;
         }
         code = merge(serf, &exchange.address, false, reply, &err);
-    } else if (code == 0 && reply != NULL && reply->type == RF_MESSAGE_ERR) {
+    } else if (code == 0 && reply != nullptr && reply->type == RF_MESSAGE_ERR) {
         code = rf_error_set(&err, RF_EUNAVAILABLE, "the peer replied with an error: %.*s",
                             (int)(reply->err.error.size < 200 ? reply->err.error.size : 200),
                             (const char *)reply->err.error.data);
     } else if (code == 0) {
         code = rf_error_set(&err, RF_EMALFORMED, "the reply is not a push/pull");
     } else {
-        (void)rf_error_set(&err, code, "%s", text != NULL ? text : rf_strerror(code));
+        (void)rf_error_set(&err, code, "%s", text != nullptr ? text : rf_strerror(code));
     }
     rf_text_clean(err.text); /* it may contain text from the peer */
-    push_pull_done(serf, &exchange, code, code == 0 ? NULL : err.text, reply);
+    push_pull_done(serf, &exchange, code, code == 0 ? nullptr : err.text, reply);
 }
 
 void rf_serf_exchange_done(struct rf_serf *serf, uint64_t now_ns, uint64_t exchange_id, int code,
@@ -254,14 +256,14 @@ void rf_serf_exchanges_tick(struct rf_serf *serf)
         if (exchange_id == 0) {
             return;
         }
-        exchange_done(serf, exchange_id, -ETIMEDOUT, "no reply in time", NULL);
+        exchange_done(serf, exchange_id, -ETIMEDOUT, "no reply in time", nullptr);
     }
 }
 
 int rf_serf_join(struct rf_serf *serf, uint64_t now_ns, const struct rf_address *addresses,
                  size_t addresses_count, uint64_t *ret_join_id, struct rf_error *err)
 {
-    return rf_serf_rejoin(serf, now_ns, addresses, NULL, addresses_count, ret_join_id, err);
+    return rf_serf_rejoin(serf, now_ns, addresses, nullptr, addresses_count, ret_join_id, err);
 }
 
 int rf_serf_rejoin(struct rf_serf *serf, uint64_t now_ns, const struct rf_address *addresses,
@@ -295,7 +297,7 @@ int rf_serf_rejoin(struct rf_serf *serf, uint64_t now_ns, const struct rf_addres
     serf->join_id++;
     for (size_t i = 0; i < addresses_count; i++) {
         uint64_t exchange_id = rf_swim_push_pull(serf->swim, now_ns, &addresses[i],
-                                                 names != NULL ? names[i] : rf_slice(NULL, 0),
+                                                 names != nullptr ? names[i] : rf_slice(nullptr, 0),
                                                  RF_EXCHANGE_JOIN, serf->join_id);
         RF_ASSERT(exchange_id != 0);
     }

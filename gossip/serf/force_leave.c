@@ -17,14 +17,14 @@ static int check_target(const struct rf_serf *serf, struct rf_slice name, bool p
     if (name.size == 0 || name.size > RF_GOSSIP_NAME_SIZE_MAX) {
         return rf_error_set(err, RF_ENOTFOUND, "no member has a name of %zu bytes", name.size);
     }
-    if (member == NULL && !prune) {
+    if (member == nullptr && !prune) {
         return rf_error_set(err, RF_ENOTFOUND, "no member %s", quoted);
     }
     if (rf_swim_is_self(serf->swim, name)) {
         return rf_error_set(err, -EINVAL, "member %s is this node: stop it to make it leave",
                             quoted);
     }
-    if (prune && member != NULL && member->status == RF_SERF_ALIVE) {
+    if (prune && member != nullptr && member->status == RF_SERF_ALIVE) {
         return rf_error_set(err, -EINVAL,
                             "member %s is alive and cannot be pruned: stop it first, or omit prune",
                             quoted);

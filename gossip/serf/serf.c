@@ -61,7 +61,7 @@ static int check_config(const struct rf_serf_config *config, struct rf_error *er
 static uint32_t departed_incarnation(const void *context, struct rf_slice name)
 {
     const struct rf_member_entry *member = rf_serf_member(context, name);
-    return member != NULL ? member->last_incarnation : 0;
+    return member != nullptr ? member->last_incarnation : 0;
 }
 
 /* A push/pull also has the intents of the peer's left and failed members. They are buffered here,
@@ -69,15 +69,15 @@ static uint32_t departed_incarnation(const void *context, struct rf_slice name)
 static bool may_have_departed(const void *context, struct rf_slice name)
 {
     const struct rf_serf *serf = context;
-    return rf_name_table_find(&serf->intents, name) != NULL;
+    return rf_name_table_find(&serf->intents, name) != nullptr;
 }
 
 static void start(struct rf_serf *serf, const struct rf_serf_config *config, uint64_t now_ns)
 {
     serf->config = *config;
-    serf->config.swim.name = NULL;
-    serf->config.swim.meta = NULL;
-    serf->config.restore = NULL;
+    serf->config.swim.name = nullptr;
+    serf->config.swim.meta = nullptr;
+    serf->config.restore = nullptr;
     serf->is_hidden = config->starts_hidden;
     serf->member_time = 1;
     serf->event_time = 1;
@@ -104,14 +104,14 @@ int rf_serf_new(const struct rf_serf_config *config, uint64_t seed, uint64_t now
         return code;
     }
     struct rf_serf *serf = calloc(1, sizeof(*serf));
-    if (serf == NULL) {
+    if (serf == nullptr) {
         return rf_error_set(err, -ENOMEM, "Serf state of %zu bytes: out of memory", sizeof(*serf));
     }
     struct rf_swim_config swim_config = config->swim;
     swim_config.departed_incarnation = departed_incarnation;
     swim_config.may_have_departed = may_have_departed;
     swim_config.departed_context = serf;
-    if (config->restore != NULL && config->swim.name != NULL &&
+    if (config->restore != nullptr && config->swim.name != nullptr &&
         strcmp(config->restore->name, config->swim.name) == 0) {
         swim_config.incarnation = config->restore->incarnation;
     }
@@ -123,8 +123,8 @@ int rf_serf_new(const struct rf_serf_config *config, uint64_t seed, uint64_t now
     start(serf, config, now_ns);
     rf_serf_begin(serf, now_ns);
     rf_serf_end(serf);
-    if (rf_serf_member(serf, rf_swim_self(serf->swim)->link.name) == NULL ||
-        (config->restore != NULL && rf_serf_restore(serf, config->restore) < 0)) {
+    if (rf_serf_member(serf, rf_swim_self(serf->swim)->link.name) == nullptr ||
+        (config->restore != nullptr && rf_serf_restore(serf, config->restore) < 0)) {
         rf_serf_free(serf);
         return rf_error_set(err, -ENOMEM, "node '%s': out of memory", config->swim.name);
     }
@@ -134,7 +134,7 @@ int rf_serf_new(const struct rf_serf_config *config, uint64_t seed, uint64_t now
 
 void rf_serf_free(struct rf_serf *serf)
 {
-    if (serf == NULL) {
+    if (serf == nullptr) {
         return;
     }
     rf_serf_members_fini(serf);
@@ -171,7 +171,7 @@ void rf_serf_begin(struct rf_serf *serf, uint64_t now_ns)
         rf_records_clear(&serf->out);
     }
     free(serf->reply);
-    serf->reply = NULL;
+    serf->reply = nullptr;
 }
 
 static void leave_step(struct rf_serf *serf);
@@ -284,9 +284,9 @@ static void on_node(struct rf_serf *serf, const struct rf_swim_event *event)
     const struct rf_node *node = rf_node_table_find(rf_swim_nodes(serf->swim), event->name);
     if (event->type == RF_SWIM_EVENT_LEAVE) {
         rf_serf_on_leave(serf, event->name);
-    } else if (node != NULL && event->type == RF_SWIM_EVENT_JOIN) {
+    } else if (node != nullptr && event->type == RF_SWIM_EVENT_JOIN) {
         rf_serf_on_join(serf, node);
-    } else if (node != NULL) {
+    } else if (node != nullptr) {
         rf_serf_on_update(serf, node);
     }
 }

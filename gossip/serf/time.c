@@ -31,10 +31,10 @@ static void limits_tick(struct rf_serf *serf)
         uint64_t dropped = limits[i].count - serf->limits_seen[i];
         serf->limits_seen[i] = limits[i].count;
         if (dropped > 0) {
-            struct rf_error text = {0};
+            struct rf_error text = {};
             (void)rf_error_set(&text, RF_ELIMIT, "dropped %llu %s", (unsigned long long)dropped,
                                limits[i].what);
-            rf_output_notice(&serf->out, RF_NOTICE_LIMIT, rf_slice(NULL, 0), NULL, text.text);
+            rf_output_notice(&serf->out, RF_NOTICE_LIMIT, rf_slice(nullptr, 0), nullptr, text.text);
         }
     }
 }

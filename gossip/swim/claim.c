@@ -68,7 +68,7 @@ struct rf_swim_claim {
 
 static void end_ping(struct rf_swim *swim, struct rf_swim_claim *claim)
 {
-    (void)rf_swim_exchange_take(swim, claim->exchange_id, NULL);
+    (void)rf_swim_exchange_take(swim, claim->exchange_id, nullptr);
     claim->exchange_id = 0;
     swim->claims_at_ns = swim->last_input_ns; /* another claim may wait for the stream */
 }
@@ -147,10 +147,10 @@ static void grant(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *c
     tell_registries(swim, message);
     if (is_moved) {
         swim->stats.address_changes++;
-        rf_swim_notice(swim, RF_NOTICE_MOVED, node, NULL);
+        rf_swim_notice(swim, RF_NOTICE_MOVED, node, nullptr);
     }
     close_claim(swim, claim, now_ns);
-    for (struct rf_swim_claim *any = node->claims; any != NULL; any = any->next) {
+    for (struct rf_swim_claim *any = node->claims; any != nullptr; any = any->next) {
         reset(swim, any); /* the name has another holder */
     }
 }
@@ -224,7 +224,7 @@ static bool is_live_at(const struct rf_node *node, const struct rf_address *addr
 static struct rf_swim_claim *find(const struct rf_node *node, const struct rf_address *address)
 {
     struct rf_swim_claim *claim = node->claims;
-    while (claim != NULL && !rf_address_equal(&claim->alive.address, address)) {
+    while (claim != nullptr && !rf_address_equal(&claim->alive.address, address)) {
         claim = claim->next;
     }
     return claim;
@@ -233,10 +233,10 @@ static struct rf_swim_claim *find(const struct rf_node *node, const struct rf_ad
 static struct rf_swim_claim *add(struct rf_swim *swim, struct rf_node *node)
 {
     struct rf_swim_claim *claim =
-        swim->claims_count < RF_SWIM_CLAIMS_MAX ? calloc(1, sizeof(*claim)) : NULL;
-    if (claim == NULL) {
+        swim->claims_count < RF_SWIM_CLAIMS_MAX ? calloc(1, sizeof(*claim)) : nullptr;
+    if (claim == nullptr) {
         swim->stats.name_checks_dropped++;
-        return NULL;
+        return nullptr;
     }
     claim->node = node;
     claim->next = node->claims;
@@ -264,7 +264,7 @@ void rf_swim_claim(struct rf_swim *swim, struct rf_node *node, const struct rf_a
         return; /* the same address in its other form, IPv4 or IPv6 */
     }
     struct rf_swim_claim *claim = find(node, &alive->address);
-    if (claim != NULL) {
+    if (claim != nullptr) {
         claim->is_repeated = true;
         if (alive->incarnation > claim->alive.incarnation) {
             copy_alive(claim, alive);
@@ -272,7 +272,7 @@ void rf_swim_claim(struct rf_swim *swim, struct rf_node *node, const struct rf_a
         return;
     }
     claim = add(swim, node);
-    if (claim != NULL) {
+    if (claim != nullptr) {
         copy_alive(claim, alive);
         begin_checks(swim, claim);
     }
@@ -281,14 +281,14 @@ void rf_swim_claim(struct rf_swim *swim, struct rf_node *node, const struct rf_a
 void rf_swim_claim_by_join(const struct rf_node *node, const struct rf_address *address)
 {
     struct rf_swim_claim *claim = find(node, address);
-    if (claim != NULL) {
+    if (claim != nullptr) {
         claim->is_join = true;
     }
 }
 
 bool rf_node_is_disputed(const struct rf_node *node)
 {
-    for (const struct rf_swim_claim *claim = node->claims; claim != NULL; claim = claim->next) {
+    for (const struct rf_swim_claim *claim = node->claims; claim != nullptr; claim = claim->next) {
         if (claim->is_join) {
             return node->state == RF_NODE_ALIVE;
         }
@@ -299,7 +299,7 @@ bool rf_node_is_disputed(const struct rf_node *node)
 bool rf_swim_claims_on_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
                             const struct rf_dead *dead)
 {
-    for (struct rf_swim_claim *claim = node->claims; claim != NULL; claim = claim->next) {
+    for (struct rf_swim_claim *claim = node->claims; claim != nullptr; claim = claim->next) {
         if (claim->has_answered) {
             node->incarnation = dead->incarnation;
             tell_registries(swim, rf_swim_dead_message(node, dead->from));
@@ -312,7 +312,7 @@ bool rf_swim_claims_on_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_nod
 
 void rf_swim_claims_on_leave(struct rf_swim *swim, const struct rf_node *node, uint32_t incarnation)
 {
-    for (struct rf_swim_claim *claim = node->claims; claim != NULL; claim = claim->next) {
+    for (struct rf_swim_claim *claim = node->claims; claim != nullptr; claim = claim->next) {
         reset(swim, claim);
         /* The leave may be that of the claimant, which still answers pings for a while. */
         claim->is_repeated &= claim->alive.incarnation > incarnation;
@@ -439,7 +439,7 @@ void rf_swim_claims_tick(struct rf_swim *swim, uint64_t now_ns)
     }
     size_t streams_count = 0;
     struct rf_swim_claim *next = RF_LIST_FIRST(&swim->claims, struct rf_swim_claim, link);
-    while (next != NULL) {
+    while (next != nullptr) {
         struct rf_swim_claim *claim = next;
         next = RF_LIST_NEXT(claim, struct rf_swim_claim, link);
         if (is_live_at(claim->node, &claim->alive.address)) {
@@ -476,7 +476,7 @@ void rf_swim_claims_shift(struct rf_swim *swim, uint64_t pause_ns)
 
 void rf_swim_claims_fini(struct rf_swim *swim)
 {
-    while (swim->claims.first != NULL) {
+    while (swim->claims.first != nullptr) {
         free(RF_LIST_POP(&swim->claims, struct rf_swim_claim, link));
     }
 }

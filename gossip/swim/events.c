@@ -39,7 +39,7 @@ bool rf_swim_next(struct rf_swim *swim, struct rf_swim_event *ret_event)
     if (rf_records_next(&swim->events, ret_event, sizeof(*ret_event), strings)) {
         ret_event->name = strings[0];
         ret_event->bytes = strings[1];
-        ret_event->text = ret_event->text == NULL ? NULL : (const char *)strings[2].data;
+        ret_event->text = ret_event->text == nullptr ? nullptr : (const char *)strings[2].data;
         return true;
     }
     *ret_event = (struct rf_swim_event){.type = RF_SWIM_EVENT_LOST};

@@ -53,7 +53,7 @@ static void add_target(struct rf_swim *swim, const struct rf_node *node)
     RF_ASSERT(node != swim->self);
     isolation->targets[isolation->targets_count++] = (struct rf_swim_isolation_target){
         .address = *rf_node_destination(node), .is_registry = node->is_registry};
-    rf_swim_ping_direct(swim, rf_node_destination(node), rf_slice(NULL, 0), ++swim->seq_no);
+    rf_swim_ping_direct(swim, rf_node_destination(node), rf_slice(nullptr, 0), ++swim->seq_no);
     RF_ASSERT(swim->seq_no - isolation->first_seq_no == isolation->targets_count - 1);
 }
 
@@ -97,7 +97,7 @@ static void ping_silent_by_tcp(struct rf_swim *swim)
     for (uint32_t i = 0; i < isolation->targets_count; i++) {
         if (!isolation->targets[i].has_answered) {
             isolation->targets[i].exchange_id = /* 0 if too many streams are open */
-                rf_swim_ping_by_tcp(swim, &isolation->targets[i].address, rf_slice(NULL, 0),
+                rf_swim_ping_by_tcp(swim, &isolation->targets[i].address, rf_slice(nullptr, 0),
                                     isolation->first_seq_no + i, isolation->end_ns);
         }
     }
@@ -107,7 +107,7 @@ static void round_end(struct rf_swim *swim)
 {
     struct rf_swim_isolation *isolation = &swim->isolation;
     for (size_t i = 0; i < isolation->targets_count; i++) {
-        (void)rf_swim_exchange_take(swim, isolation->targets[i].exchange_id, NULL);
+        (void)rf_swim_exchange_take(swim, isolation->targets[i].exchange_id, nullptr);
     }
     isolation->targets_count = 0;
 }
@@ -159,8 +159,8 @@ static void on_reachable(struct rf_swim *swim, uint64_t now_ns)
 void rf_swim_isolation_exchanged(struct rf_swim *swim, uint64_t now_ns,
                                  const struct rf_address *peer)
 {
-    const struct rf_node *node = rf_node_table_at(&swim->nodes, peer, NULL);
-    if (swim->isolation.since_ns == 0 || node == NULL || !node->is_registry) {
+    const struct rf_node *node = rf_node_table_at(&swim->nodes, peer, nullptr);
+    if (swim->isolation.since_ns == 0 || node == nullptr || !node->is_registry) {
         return;
     }
     if (swim->isolation.mode.is_monitoring) {

@@ -52,7 +52,7 @@ static int check_versions(struct rf_swim *swim, const struct rf_stream_message *
     struct vsn_range range = {0, UINT8_MAX, 0, UINT8_MAX};
     struct rf_push_node_state state;
     struct rf_unpacker nodes = rf_unpacker(message->push_pull.nodes);
-    while (rf_stream_next_node(&nodes, &state, NULL)) {
+    while (rf_stream_next_node(&nodes, &state, nullptr)) {
         if (state.state == RF_NODE_ALIVE) {
             range_narrow(&range, state.vsn);
         }
@@ -63,7 +63,7 @@ static int check_versions(struct rf_swim *swim, const struct rf_stream_message *
         }
     }
     nodes = rf_unpacker(message->push_pull.nodes);
-    while (rf_stream_next_node(&nodes, &state, NULL)) {
+    while (rf_stream_next_node(&nodes, &state, nullptr)) {
         if (!range_has(&range, state.vsn)) {
             return refuse(swim, state.name, state.vsn, &range, err);
         }
@@ -90,7 +90,7 @@ static void accept_verdict(struct rf_swim *swim, uint64_t now_ns,
         return;
     }
     struct rf_node *node = rf_node_table_find(&swim->nodes, state->name);
-    if (node != NULL && node->incarnation == state->incarnation &&
+    if (node != nullptr && node->incarnation == state->incarnation &&
         rf_address_equal(&node->address, &state->address)) {
         rf_swim_shorten_suspicion(swim, node);
     }
@@ -113,7 +113,7 @@ static void merge_node(struct rf_swim *swim, uint64_t now_ns,
     case RF_NODE_ALIVE:
         if (rf_address_is_wildcard(&alive.address)) {
             const struct rf_node *node = rf_node_table_find(&swim->nodes, state->name);
-            bool was_live = node != NULL && node->state == RF_NODE_ALIVE;
+            bool was_live = node != nullptr && node->state == RF_NODE_ALIVE;
             rf_swim_alive(swim, now_ns, &alive, false);
             rf_swim_wildcard_merged(swim, state->name, was_live);
         } else {
@@ -149,8 +149,8 @@ int rf_swim_merge(struct rf_swim *swim, uint64_t now_ns, const struct rf_address
     if (code < 0) {
         return code;
     }
-    swim->outbound_peer = is_inbound ? (struct rf_address){0} : *peer;
-    swim->inbound_peer = is_inbound ? *peer : (struct rf_address){0};
+    swim->outbound_peer = is_inbound ? (struct rf_address){} : *peer;
+    swim->inbound_peer = is_inbound ? *peer : (struct rf_address){};
     swim->inbound_scans = 0;
     struct rf_push_node_state state;
     struct rf_unpacker nodes = rf_unpacker(message->push_pull.nodes);
@@ -162,8 +162,8 @@ int rf_swim_merge(struct rf_swim *swim, uint64_t now_ns, const struct rf_address
         }
         merge_node(swim, now_ns, &state);
     }
-    swim->outbound_peer = (struct rf_address){0};
-    swim->inbound_peer = (struct rf_address){0};
+    swim->outbound_peer = (struct rf_address){};
+    swim->inbound_peer = (struct rf_address){};
     swim->stats.dropped_malformed += dropped_count;
     swim->stats.push_pulls++;
     if (message->push_pull.header.nodes_count != swim->nodes.count) {
@@ -177,9 +177,9 @@ void rf_swim_open_claims(struct rf_swim *swim, uint64_t now_ns,
 {
     struct rf_push_node_state state;
     struct rf_unpacker nodes = rf_unpacker(join->push_pull.nodes);
-    while (rf_stream_next_node(&nodes, &state, NULL)) {
+    while (rf_stream_next_node(&nodes, &state, nullptr)) {
         const struct rf_node *node = rf_node_table_find(&swim->nodes, state.name);
-        if (node == NULL || node == swim->self || !rf_node_is_live(node) ||
+        if (node == nullptr || node == swim->self || !rf_node_is_live(node) ||
             state.state != RF_NODE_ALIVE || state.address.ip_size == 0 ||
             rf_address_is_same(&node->address, &state.address)) {
             continue;
@@ -259,7 +259,7 @@ void rf_swim_sync_tick(struct rf_swim *swim, uint64_t now_ns)
     rf_swim_exchanges_tick(swim, now_ns);
     if (swim->push_pull_at_ns <= now_ns) {
         swim->push_pull_at_ns = now_ns + push_pull_interval_ns(swim);
-        struct rf_node *partner = NULL;
+        struct rf_node *partner = nullptr;
         if (rf_node_table_pick(&swim->nodes, &swim->random, rf_node_is_alive_other, swim->self,
                                &partner, 1) == 1) {
             (void)rf_swim_push_pull(swim, now_ns, rf_node_destination(partner), partner->link.name,

@@ -48,7 +48,7 @@ void rf_swim_refute(struct rf_swim *swim, uint32_t accused)
     rf_swim_raise_incarnation(swim, accused);
     swim->stats.refutations++;
     rf_swim_awareness_add(swim, 1);
-    rf_swim_notice(swim, RF_NOTICE_REFUTE, swim->self, NULL);
+    rf_swim_notice(swim, RF_NOTICE_REFUTE, swim->self, nullptr);
 }
 
 /* Counts the other alive and suspect nodes. */
@@ -100,7 +100,7 @@ void rf_swim_purge(struct rf_swim *swim, uint64_t now_ns)
 {
     for (size_t i = swim->nodes.count; i-- > 0;) {
         struct rf_node *node = swim->nodes.list[i];
-        if (!rf_node_is_live(node) && node != swim->self && node->claims == NULL &&
+        if (!rf_node_is_live(node) && node != swim->self && node->claims == nullptr &&
             now_ns - node->state_change_ns > swim->config.gossip_to_the_dead_ns) {
             rf_swim_probe_abandon(swim, node);
             rf_node_table_remove(&swim->nodes, node);

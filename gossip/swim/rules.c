@@ -28,7 +28,7 @@ static bool is_out_of_range(struct rf_swim *swim, uint32_t known, uint32_t incar
 static uint32_t departed_incarnation(const struct rf_swim *swim, struct rf_slice name)
 {
     const struct rf_swim_config *config = &swim->config;
-    return config->departed_incarnation == NULL
+    return config->departed_incarnation == nullptr
                ? 0
                : config->departed_incarnation(config->departed_context, name);
 }
@@ -36,7 +36,7 @@ static uint32_t departed_incarnation(const struct rf_swim *swim, struct rf_slice
 static bool may_have_departed(const struct rf_swim *swim, struct rf_slice name)
 {
     const struct rf_swim_config *config = &swim->config;
-    return config->may_have_departed != NULL &&
+    return config->may_have_departed != nullptr &&
            config->may_have_departed(config->departed_context, name);
 }
 
@@ -64,17 +64,17 @@ static bool verifies_returns(const struct rf_swim *swim, const struct rf_alive *
 static struct rf_node *node_add(struct rf_swim *swim, const struct rf_alive *alive)
 {
     if (alive->incarnation == 0) {
-        return NULL;
+        return nullptr;
     }
     int code = 0;
     struct rf_node *node = rf_node_table_add(&swim->nodes, alive->node, &swim->random, &code);
-    if (node == NULL) {
+    if (node == nullptr) {
         if (code == RF_ELIMIT) {
             swim->stats.dropped_nodes_max++;
         } else {
             swim->stats.dropped_memory++;
         }
-        return NULL;
+        return nullptr;
     }
     rf_node_table_set_address(&swim->nodes, node, &alive->address);
     /* Set now: even if a later allocation fails, push/pulls must carry a valid vector. */
@@ -186,7 +186,7 @@ static void verify_with_node(struct rf_swim *swim, uint64_t now_ns,
         return; /* the message will be repeated */
     }
     swim->verify_at_ns = now_ns + swim->config.gossip_interval_ns;
-    (void)rf_swim_push_pull(swim, now_ns, address, rf_slice(NULL, 0), RF_EXCHANGE_PERIODIC, 0);
+    (void)rf_swim_push_pull(swim, now_ns, address, rf_slice(nullptr, 0), RF_EXCHANGE_PERIODIC, 0);
 }
 
 /* Handles an alive message about this node. `is_bootstrap`: it was generated locally. */
@@ -229,19 +229,19 @@ static void on_alive_other(struct rf_swim *swim, uint64_t now_ns, const struct r
     }
     struct rf_node *node = rf_node_table_find(&swim->nodes, alive->node);
     RF_ASSERT(node != swim->self);
-    bool is_same_address = node == NULL || rf_address_equal(&node->address, &alive->address);
+    bool is_same_address = node == nullptr || rf_address_equal(&node->address, &alive->address);
     /* Accept any incarnation that the node itself reports on a connection that we opened. Otherwise
      * a node whose refutation crossed the trusted range would stay dead forever. */
     bool is_first_hand = rf_address_equal(&alive->address, &swim->outbound_peer);
     if (!is_first_hand &&
-        is_out_of_range(swim, node == NULL ? 0 : node->incarnation, alive->incarnation)) {
+        is_out_of_range(swim, node == nullptr ? 0 : node->incarnation, alive->incarnation)) {
         if (is_same_address) {
             verify_with_node(swim, now_ns, &alive->address);
         }
         return;
     }
-    node = node == NULL ? node_add(swim, alive) : node;
-    if (node == NULL) {
+    node = node == nullptr ? node_add(swim, alive) : node;
+    if (node == nullptr) {
         return;
     }
     const bool is_conflict =
@@ -289,7 +289,7 @@ void rf_swim_alive(struct rf_swim *swim, uint64_t now_ns, const struct rf_alive 
 void rf_swim_suspect(struct rf_swim *swim, uint64_t now_ns, const struct rf_suspect *suspect)
 {
     struct rf_node *node = rf_node_table_find(&swim->nodes, suspect->node);
-    if (node == NULL || suspect->incarnation < node->incarnation) {
+    if (node == nullptr || suspect->incarnation < node->incarnation) {
         if (node == swim->self) {
             rf_swim_answer_accuser(swim, now_ns, suspect->from);
             repeat_move(swim, suspect->incarnation);
@@ -329,7 +329,7 @@ void rf_swim_suspicions_tick(struct rf_swim *swim, uint64_t now_ns)
         const struct rf_dead dead = rf_swim_dead_message(node, swim->self->link.name).dead;
         swim->stats.suspicions_fired++;
         rf_swim_dead(swim, now_ns, &dead);
-        RF_ASSERT(node->suspicion == NULL);
+        RF_ASSERT(node->suspicion == nullptr);
     }
 }
 
@@ -367,7 +367,7 @@ static bool is_doubtful_death(const struct rf_swim *swim, uint64_t now_ns,
         return false;
     }
     const struct rf_node *sender = rf_node_table_find(&swim->nodes, dead->from);
-    if (sender == NULL) {
+    if (sender == nullptr) {
         return departed_incarnation(swim, dead->from) != 0 || may_have_departed(swim, dead->from);
     }
     return !rf_node_is_live(sender) ||
@@ -381,7 +381,7 @@ static void allow_refutation(struct rf_swim *swim, uint64_t now_ns, struct rf_no
     struct rf_message message = rf_swim_accusation(swim, node);
     message.suspect.incarnation = incarnation;
     rf_swim_apply_suspicion(swim, now_ns, node, &message.suspect);
-    if (node->suspicion == NULL || !rf_swim_is_first(&node->notified_ns, now_ns)) {
+    if (node->suspicion == nullptr || !rf_swim_is_first(&node->notified_ns, now_ns)) {
         return;
     }
     rf_suspicion_limit(node->suspicion, now_ns + REFUTE_INTERVALS * swim->config.probe_interval_ns);
@@ -392,7 +392,7 @@ static void allow_refutation(struct rf_swim *swim, uint64_t now_ns, struct rf_no
 void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *dead)
 {
     struct rf_node *node = rf_node_table_find(&swim->nodes, dead->node);
-    if (node == NULL || dead->incarnation < node->incarnation) {
+    if (node == nullptr || dead->incarnation < node->incarnation) {
         if (node == swim->self) {
             rf_swim_answer_accuser(swim, now_ns, dead->from);
             /* otherwise it is our own move message */

@@ -26,7 +26,7 @@ static void suspicion_start(struct rf_swim *swim, uint64_t now_ns, struct rf_nod
     rf_node_table_set_state(&swim->nodes, node, RF_NODE_SUSPECT, now_ns);
     RF_ASSERT(swim->suspects.count == swim->nodes.state_counts[RF_NODE_SUSPECT]);
     swim->stats.suspicions++;
-    rf_swim_notice(swim, RF_NOTICE_SUSPECT, node, NULL);
+    rf_swim_notice(swim, RF_NOTICE_SUSPECT, node, nullptr);
 }
 
 /* Not in memberlist. A confirmation that would expire the suspicion at once leaves one gossip
@@ -42,9 +42,9 @@ static void keep_open(const struct rf_swim *swim, uint64_t now_ns, struct rf_sus
 void rf_swim_apply_suspicion(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
                              const struct rf_suspect *suspect)
 {
-    RF_ASSERT((node->suspicion != NULL) == (node->state == RF_NODE_SUSPECT));
+    RF_ASSERT((node->suspicion != nullptr) == (node->state == RF_NODE_SUSPECT));
     struct rf_message message = {.type = RF_MESSAGE_SUSPECT, .suspect = *suspect};
-    if (node->suspicion != NULL) {
+    if (node->suspicion != nullptr) {
         uint64_t deadline_ns = node->suspicion->deadline_ns;
         if (rf_suspicion_confirm(node->suspicion, accuser_hash(swim, suspect->from))) {
             keep_open(swim, now_ns, node->suspicion, deadline_ns);
@@ -66,7 +66,7 @@ void rf_swim_apply_suspicion(struct rf_swim *swim, uint64_t now_ns, struct rf_no
 void rf_swim_shorten_suspicion(struct rf_swim *swim, struct rf_node *node)
 {
     struct rf_suspicion *suspicion = node->suspicion;
-    if (suspicion == NULL) {
+    if (suspicion == nullptr) {
         return;
     }
     rf_suspicion_limit(suspicion, suspicion->start_ns + suspicion->params.min_ns);

@@ -54,7 +54,7 @@ void rf_swim_config_init(struct rf_swim_config *config, enum rf_gossip_profile p
 int rf_swim_name_check(const char *name, struct rf_error *err)
 {
     char quoted[RF_QUOTE_SIZE];
-    if (name == NULL || name[0] == '\0') {
+    if (name == nullptr || name[0] == '\0') {
         return rf_error_set(err, -EINVAL, "no node name, expected 1..%d bytes",
                             RF_SWIM_OWN_NAME_SIZE_MAX);
     }
@@ -149,7 +149,7 @@ static int add_self(struct rf_swim *swim, const struct rf_swim_config *config, u
     int code = 0;
     struct rf_slice name = rf_slice_text(config->name);
     swim->self = rf_node_table_add(&swim->nodes, name, &swim->random, &code);
-    if (swim->self == NULL) {
+    if (swim->self == nullptr) {
         return code;
     }
     rf_node_table_set_address(&swim->nodes, swim->self, &config->address);
@@ -166,7 +166,7 @@ int rf_swim_new(const struct rf_swim_config *config, struct rf_records *out, uin
         return code;
     }
     struct rf_swim *swim = malloc(sizeof(*swim));
-    if (swim == NULL) {
+    if (swim == nullptr) {
         return rf_error_set(err, -ENOMEM, "node '%s': out of memory", config->name);
     }
     *swim = (struct rf_swim){
@@ -186,8 +186,8 @@ int rf_swim_new(const struct rf_swim_config *config, struct rf_records *out, uin
         /* Reserve the last incarnation for a refutation. */
         .incarnation = config->incarnation < UINT32_MAX - 1 ? config->incarnation : UINT32_MAX - 2,
     };
-    swim->config.name = NULL;
-    swim->config.meta = NULL;
+    swim->config.name = nullptr;
+    swim->config.meta = nullptr;
     start(swim, config, now_ns);
     code = add_self(swim, config, now_ns);
     if (code < 0) {
@@ -200,7 +200,7 @@ int rf_swim_new(const struct rf_swim_config *config, struct rf_records *out, uin
 
 void rf_swim_free(struct rf_swim *swim)
 {
-    if (swim == NULL) {
+    if (swim == nullptr) {
         return;
     }
     rf_node_table_fini(&swim->nodes);
@@ -342,13 +342,13 @@ bool rf_swim_on_stream(struct rf_swim *swim, const struct rf_stream_message *mes
 bool rf_swim_exchange_done(struct rf_swim *swim, uint64_t now_ns, uint64_t exchange_id, int code,
                            const struct rf_ack *ack, struct rf_swim_exchange *ret_exchange)
 {
-    RF_ASSERT(ack == NULL || code == 0);
-    if (ack != NULL) {
+    RF_ASSERT(ack == nullptr || code == 0);
+    if (ack != nullptr) {
         rf_swim_ping_acked(swim, exchange_id, ack->seq_no);
     } else if (code == -ECONNREFUSED) {
         rf_swim_ping_refused(swim, now_ns, exchange_id);
     }
-    int result = ack != NULL || code < 0 ? code : RF_EMALFORMED;
+    int result = ack != nullptr || code < 0 ? code : RF_EMALFORMED;
     rf_swim_claims_tcp_done(swim, now_ns, exchange_id, result);
     rf_swim_isolation_tcp_done(swim, exchange_id, result);
     return rf_swim_exchange_take(swim, exchange_id, ret_exchange) &&

@@ -42,14 +42,14 @@ static void set_real_address(struct rf_swim *swim, struct rf_node *node,
     node->real_address = rf_address_unmapped(from);
     node->real_address.port = node->address.port;
     if (is_new) {
-        rf_swim_notice(swim, RF_NOTICE_WILDCARD, node, NULL);
+        rf_swim_notice(swim, RF_NOTICE_WILDCARD, node, nullptr);
     }
 }
 
 void rf_swim_wildcard_merged(struct rf_swim *swim, struct rf_slice name, bool was_live)
 {
     struct rf_node *node = rf_node_table_find(&swim->nodes, name);
-    if (node != NULL && node != swim->self && rf_address_is_wildcard(&node->address) &&
+    if (node != nullptr && node != swim->self && rf_address_is_wildcard(&node->address) &&
         (node->real_address.ip_size == 0 || !was_live) && is_sender(swim, node)) {
         set_real_address(swim, node,
                          swim->outbound_peer.ip_size > 0 ? &swim->outbound_peer
@@ -61,7 +61,7 @@ void rf_swim_wildcard_pinged(struct rf_swim *swim, const struct rf_address *from
                              struct rf_slice source_node)
 {
     struct rf_node *node = rf_node_table_find(&swim->nodes, source_node);
-    if (node != NULL && node != swim->self && rf_address_is_wildcard(&node->address)) {
+    if (node != nullptr && node != swim->self && rf_address_is_wildcard(&node->address)) {
         set_real_address(swim, node, from);
     }
 }

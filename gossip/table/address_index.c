@@ -28,7 +28,7 @@ void rf_address_index_remove(struct rf_address_index *index, struct rf_address_l
 {
     if (link->key.ip_size > 0) {
         rf_hash_table_remove(&index->table, &link->link);
-        link->key = (struct rf_address){0};
+        link->key = (struct rf_address){};
     }
 }
 
@@ -46,12 +46,12 @@ struct rf_address_link *rf_address_index_find(const struct rf_address_index *ind
                                               const struct rf_address_link *after)
 {
     struct rf_address key = rf_address_unmapped(address);
-    struct rf_hash_table_link *link = after == NULL
+    struct rf_hash_table_link *link = after == nullptr
                                           ? rf_hash_table_find(&index->table, hash_of(index, &key))
                                           : rf_hash_table_next(&after->link);
-    while (link != NULL &&
+    while (link != nullptr &&
            !rf_address_equal(&RF_CONTAINER(link, struct rf_address_link, link)->key, &key)) {
         link = rf_hash_table_next(link);
     }
-    return link == NULL ? NULL : RF_CONTAINER(link, struct rf_address_link, link);
+    return link == nullptr ? nullptr : RF_CONTAINER(link, struct rf_address_link, link);
 }

@@ -37,7 +37,7 @@ void rf_broadcast_fini(struct rf_broadcast_queue *queue)
     }
     free(queue->items);
     rf_name_table_fini(&queue->names);
-    queue->items = NULL;
+    queue->items = nullptr;
     queue->count = 0;
     queue->capacity = 0;
 }
@@ -95,8 +95,8 @@ static struct rf_broadcast *make(struct rf_broadcast_queue *queue, struct rf_sli
                                  struct rf_slice message, enum rf_broadcast_notice notice)
 {
     struct rf_broadcast *item = malloc(sizeof(*item) + message.size + name.size);
-    if (item == NULL) {
-        return NULL;
+    if (item == nullptr) {
+        return nullptr;
     }
     *item = (struct rf_broadcast){
         .id = queue->next_id++, .size = (uint32_t)message.size, .notice = notice};
@@ -106,7 +106,7 @@ static struct rf_broadcast *make(struct rf_broadcast_queue *queue, struct rf_sli
         item->link.name = rf_slice(item->bytes + message.size, name.size);
         if (!rf_name_table_insert(&queue->names, &item->link)) {
             free(item);
-            return NULL;
+            return nullptr;
         }
     }
     return item;
@@ -114,8 +114,8 @@ static struct rf_broadcast *make(struct rf_broadcast_queue *queue, struct rf_sli
 
 void rf_broadcast_cancel(struct rf_broadcast_queue *queue, struct rf_slice name)
 {
-    struct rf_name_link *old = name.size > 0 ? rf_name_table_find(&queue->names, name) : NULL;
-    if (old != NULL) {
+    struct rf_name_link *old = name.size > 0 ? rf_name_table_find(&queue->names, name) : nullptr;
+    if (old != nullptr) {
         size_t at = position(queue, 0, (struct rf_broadcast *)old);
         RF_ASSERT(at < queue->count && &queue->items[at]->link == old);
         remove_at(queue, at);
@@ -132,7 +132,7 @@ bool rf_broadcast_queue(struct rf_broadcast_queue *queue, struct rf_slice name,
         queue->finished |= (uint32_t)notice;
         return false;
     }
-    struct rf_broadcast *item = NULL;
+    struct rf_broadcast *item = nullptr;
     if (RF_GROW(queue->items, queue->count, queue->capacity)) {
         if (queue->count == queue->count_max) {
             queue->dropped++;
@@ -140,7 +140,7 @@ bool rf_broadcast_queue(struct rf_broadcast_queue *queue, struct rf_slice name,
         }
         item = make(queue, name, message, notice);
     }
-    if (item == NULL) {
+    if (item == nullptr) {
         queue->dropped++;
         return false;
     }

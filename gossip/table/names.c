@@ -25,18 +25,18 @@ struct rf_name_link *rf_name_table_find(const struct rf_name_table *table, struc
 {
     struct rf_hash_table_link *link =
         rf_hash_table_find(&table->table, rf_name_hash(table->seed, name));
-    for (; link != NULL; link = rf_hash_table_next(link)) {
+    for (; link != nullptr; link = rf_hash_table_next(link)) {
         struct rf_name_link *found = RF_CONTAINER(link, struct rf_name_link, link);
         if (rf_slice_equal(found->name, name)) {
             return found;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool rf_name_table_insert(struct rf_name_table *table, struct rf_name_link *link)
 {
-    RF_ASSERT(rf_name_table_find(table, link->name) == NULL);
+    RF_ASSERT(rf_name_table_find(table, link->name) == nullptr);
     if (!rf_hash_table_reserve(&table->table)) {
         return false;
     }

@@ -33,13 +33,13 @@ void rf_node_table_fini(struct rf_node_table *table)
     free(table->list);
     rf_name_table_fini(&table->names);
     rf_address_index_fini(&table->addresses);
-    *table = (struct rf_node_table){0};
+    *table = (struct rf_node_table){};
 }
 
 struct rf_node *rf_node_table_find(const struct rf_node_table *table, struct rf_slice name)
 {
     struct rf_name_link *link = rf_name_table_find(&table->names, name);
-    return link == NULL ? NULL : rf_node_of(link);
+    return link == nullptr ? nullptr : rf_node_of(link);
 }
 
 static void swap(struct rf_node_table *table, size_t a, size_t b)
@@ -57,21 +57,21 @@ struct rf_node *rf_node_table_add(struct rf_node_table *table, struct rf_slice n
 {
     if (table->count >= table->count_max) {
         *ret_code = RF_ELIMIT;
-        return NULL;
+        return nullptr;
     }
     struct rf_node *node = calloc(1, sizeof(*node) + name.size + 1);
-    if (node == NULL || !RF_GROW(table->list, table->count, table->capacity) ||
+    if (node == nullptr || !RF_GROW(table->list, table->count, table->capacity) ||
         !rf_address_index_reserve(&table->addresses)) {
         free(node);
         *ret_code = -ENOMEM;
-        return NULL;
+        return nullptr;
     }
     memcpy(node->name, name.data, name.size);
     node->link.name = rf_slice(node->name, name.size);
     if (!rf_name_table_insert(&table->names, &node->link)) {
         free(node);
         *ret_code = -ENOMEM;
-        return NULL;
+        return nullptr;
     }
     node->state = RF_NODE_DEAD;
     table->state_counts[RF_NODE_DEAD]++;
@@ -85,7 +85,7 @@ struct rf_node *rf_node_table_add(struct rf_node_table *table, struct rf_slice n
 void rf_node_table_remove(struct rf_node_table *table, struct rf_node *node)
 {
     RF_ASSERT(table->list[node->list_index] == node);
-    RF_ASSERT(node->suspicion == NULL && table->state_counts[node->state] > 0);
+    RF_ASSERT(node->suspicion == nullptr && table->state_counts[node->state] > 0);
     swap(table, node->list_index, table->count - 1);
     table->count--;
     table->state_counts[node->state]--;
@@ -101,7 +101,7 @@ void rf_node_table_set_address(struct rf_node_table *table, struct rf_node *node
 {
     RF_ASSERT(table->list[node->list_index] == node);
     if (!rf_address_equal(&node->address, address)) {
-        node->real_address = (struct rf_address){0};
+        node->real_address = (struct rf_address){};
     }
     node->address = *address;
     rf_address_index_move(&table->addresses, &node->address_link, address);
@@ -111,8 +111,8 @@ struct rf_node *rf_node_table_at(const struct rf_node_table *table,
                                  const struct rf_address *address, const struct rf_node *after)
 {
     struct rf_address_link *link = rf_address_index_find(
-        &table->addresses, address, after == NULL ? NULL : &after->address_link);
-    return link == NULL ? NULL : RF_CONTAINER(link, struct rf_node, address_link);
+        &table->addresses, address, after == nullptr ? nullptr : &after->address_link);
+    return link == nullptr ? nullptr : RF_CONTAINER(link, struct rf_node, address_link);
 }
 
 void rf_node_table_set_state(struct rf_node_table *table, struct rf_node *node,
@@ -139,10 +139,10 @@ bool rf_node_set_meta(struct rf_node *node, struct rf_slice meta)
         return true;
     }
     RF_ASSERT(meta.size <= RF_META_SIZE_MAX);
-    uint8_t *copy = NULL;
+    uint8_t *copy = nullptr;
     if (meta.size > 0) {
         copy = malloc(meta.size);
-        if (copy == NULL) {
+        if (copy == nullptr) {
             return false;
         }
         memcpy(copy, meta.data, meta.size);

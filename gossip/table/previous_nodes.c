@@ -11,7 +11,7 @@
 
 void rf_previous_nodes_init(struct rf_previous_nodes *previous, uint64_t seed)
 {
-    *previous = (struct rf_previous_nodes){0};
+    *previous = (struct rf_previous_nodes){};
     rf_name_table_init(&previous->names, seed);
 }
 
@@ -29,7 +29,7 @@ void rf_previous_nodes_fini(struct rf_previous_nodes *previous)
     }
     free(previous->list);
     rf_name_table_fini(&previous->names);
-    *previous = (struct rf_previous_nodes){0};
+    *previous = (struct rf_previous_nodes){};
 }
 
 struct rf_previous_node *rf_previous_nodes_find(const struct rf_previous_nodes *previous,
@@ -42,15 +42,15 @@ static struct rf_previous_node *previous_node_add(struct rf_previous_nodes *prev
                                                   struct rf_slice name)
 {
     struct rf_previous_node *previous_node = calloc(1, sizeof(*previous_node) + name.size + 1);
-    if (previous_node == NULL || !RF_GROW(previous->list, previous->count, previous->capacity)) {
+    if (previous_node == nullptr || !RF_GROW(previous->list, previous->count, previous->capacity)) {
         free(previous_node);
-        return NULL;
+        return nullptr;
     }
     memcpy(previous_node->name, name.data, name.size);
     previous_node->link.name = rf_slice(previous_node->name, name.size);
     if (!rf_name_table_insert(&previous->names, &previous_node->link)) {
         free(previous_node);
-        return NULL;
+        return nullptr;
     }
     previous_node->list_index = previous->count;
     previous->list[previous->count++] = previous_node;
@@ -63,13 +63,13 @@ int rf_previous_nodes_put(struct rf_previous_nodes *previous, struct rf_slice na
 {
     RF_ASSERT(name.size > 0 && name.size <= RF_GOSSIP_NAME_SIZE_MAX);
     struct rf_previous_node *previous_node = rf_previous_nodes_find(previous, name);
-    if (previous_node == NULL && previous->count >= RF_PREVIOUS_NODES_MAX) {
+    if (previous_node == nullptr && previous->count >= RF_PREVIOUS_NODES_MAX) {
         return RF_ELIMIT;
     }
-    if (previous_node == NULL) {
+    if (previous_node == nullptr) {
         previous_node = previous_node_add(previous, name);
     }
-    if (previous_node == NULL) {
+    if (previous_node == nullptr) {
         return -ENOMEM;
     }
     previous_node->address = *address;
@@ -80,7 +80,7 @@ int rf_previous_nodes_put(struct rf_previous_nodes *previous, struct rf_slice na
 void rf_previous_nodes_remove(struct rf_previous_nodes *previous, struct rf_slice name)
 {
     struct rf_previous_node *previous_node = rf_previous_nodes_find(previous, name);
-    if (previous_node == NULL) {
+    if (previous_node == nullptr) {
         return;
     }
     RF_ASSERT(previous->list[previous_node->list_index] == previous_node);

@@ -35,7 +35,7 @@ static bool refresh(struct rf_probe_schedule *schedule, const struct rf_node_tab
     size_t count = rf_node_table_live_count(table);
     if (count > schedule->capacity) {
         struct rf_probe_position *circle = realloc(schedule->circle, 2 * count * sizeof(circle[0]));
-        if (circle == NULL) {
+        if (circle == nullptr) {
             return false;
         }
         schedule->circle = circle;
@@ -96,7 +96,7 @@ struct rf_node *rf_probe_schedule_target(struct rf_probe_schedule *schedule,
                                          const struct rf_node *self, uint64_t interval)
 {
     if (!refresh(schedule, nodes, self) || schedule->count < 2) {
-        return NULL;
+        return nullptr;
     }
     uint64_t position = schedule->self_index + distance(interval, schedule->count - 1);
     struct rf_node *node = schedule->circle[position % schedule->count].node;
@@ -107,5 +107,5 @@ struct rf_node *rf_probe_schedule_target(struct rf_probe_schedule *schedule,
 void rf_probe_schedule_fini(struct rf_probe_schedule *schedule)
 {
     free(schedule->circle);
-    *schedule = (struct rf_probe_schedule){0};
+    *schedule = (struct rf_probe_schedule){};
 }

@@ -8,7 +8,7 @@ void rf_recent_senders_add(struct rf_recent_senders *recent, const struct rf_nod
 {
     size_t slot = recent->newest;
     if (!rf_address_equal(&recent->last[slot].address, from)) {
-        if (rf_node_table_at(nodes, from, NULL) == NULL) {
+        if (rf_node_table_at(nodes, from, nullptr) == nullptr) {
             return;
         }
         slot = 0;
@@ -48,12 +48,12 @@ size_t rf_recent_senders_pick(const struct rf_recent_senders *recent,
         }
         is_seen[newest] = true;
         const struct rf_address *address = &recent->last[newest].address;
-        struct rf_node *node = rf_node_table_at(nodes, address, NULL);
-        for (int i = 1; i < RF_NODES_AT_MAX && node != NULL && !is_wanted(node, context); i++) {
+        struct rf_node *node = rf_node_table_at(nodes, address, nullptr);
+        for (int i = 1; i < RF_NODES_AT_MAX && node != nullptr && !is_wanted(node, context); i++) {
             /* skip a dead node with an earlier name */
             node = rf_node_table_at(nodes, address, node);
         }
-        if (node != NULL && is_wanted(node, context)) {
+        if (node != nullptr && is_wanted(node, context)) {
             ret_picks[picks_count++] = node;
         }
     }

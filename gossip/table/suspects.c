@@ -50,15 +50,15 @@ static void move_down(struct rf_suspects *suspects, size_t index)
 void rf_suspects_fini(struct rf_suspects *suspects)
 {
     free(suspects->list);
-    *suspects = (struct rf_suspects){0};
+    *suspects = (struct rf_suspects){};
 }
 
 bool rf_suspects_add(struct rf_suspects *suspects, struct rf_node *node,
                      const struct rf_suspicion *suspicion)
 {
-    RF_ASSERT(node->suspicion == NULL);
+    RF_ASSERT(node->suspicion == nullptr);
     struct rf_suspicion *copy = malloc(sizeof(*copy));
-    if (copy == NULL || !RF_GROW(suspects->list, suspects->count, suspects->capacity)) {
+    if (copy == nullptr || !RF_GROW(suspects->list, suspects->count, suspects->capacity)) {
         free(copy);
         return false;
     }
@@ -71,7 +71,7 @@ bool rf_suspects_add(struct rf_suspects *suspects, struct rf_node *node,
 
 void rf_suspects_remove(struct rf_suspects *suspects, struct rf_node *node)
 {
-    if (node->suspicion == NULL) {
+    if (node->suspicion == nullptr) {
         return;
     }
     size_t index = node->suspicion->heap_index;
@@ -83,7 +83,7 @@ void rf_suspects_remove(struct rf_suspects *suspects, struct rf_node *node)
         move_down(suspects, last->suspicion->heap_index);
     }
     free(node->suspicion);
-    node->suspicion = NULL;
+    node->suspicion = nullptr;
 }
 
 void rf_suspects_decrease(struct rf_suspects *suspects, struct rf_node *node)

@@ -10,7 +10,7 @@
 struct rf_suspicion_params rf_suspicion_params(uint32_t suspicion_mult, uint32_t max_timeout_mult,
                                                uint64_t probe_interval_ns, size_t n)
 {
-    struct rf_suspicion_params params = {0};
+    struct rf_suspicion_params params = {};
     uint32_t k = suspicion_mult < 2 ? 0 : suspicion_mult - 2;
     if (n < 2 || n - 2 < k) {
         k = 0;

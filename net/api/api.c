@@ -17,7 +17,7 @@ static bool is_protobuf(const struct rf_rpc_request *request)
 
 void rf_api_admit(struct rf_rpc *call, const struct rf_service_context *context)
 {
-    if (context->authorizer == NULL || call->reply.is_complete) {
+    if (context->authorizer == nullptr || call->reply.is_complete) {
         return;
     }
     if (call->request.head.has_failed) {
@@ -35,7 +35,7 @@ void rf_api_admit(struct rf_rpc *call, const struct rf_service_context *context)
 static void run_handler(struct rf_rpc *call, const struct rf_service_context *context)
 {
     const struct rf_rpc_request *request = &call->request;
-    if (call->resume != NULL) {
+    if (call->resume != nullptr) {
         call->resume(call, context);
     } else if (request->head.has_failed) {
         rf_rpc_fail_memory(call);
@@ -76,13 +76,14 @@ size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *conte
         return CALL_WORK_SIZE + call->work;
     }
     call->is_woken = call->is_behind;
-    if (call->wait.body != NULL && !rf_rpc_awaits_body(call)) { /* the handler had no use for it */
+    if (call->wait.body != nullptr &&
+        !rf_rpc_awaits_body(call)) { /* the handler had no use for it */
         rf_body_wait_end(&call->wait);
     }
     const size_t work = work_of(call);
     if (reply->status == 200 && reply->is_cached) {
         reply->status = 304;
-        reply->type = NULL;
+        reply->type = nullptr;
         rf_rpc_discard_unsent(call);
     } else if (reply->body.has_failed) {
         rf_rpc_discard_unsent(call);
@@ -91,15 +92,15 @@ size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *conte
         rf_rpc_fail_memory(call);
     }
     if (reply->status == 503) { /* the client must not resume from this version */
-        reply->version = (struct rf_version){0};
+        reply->version = (struct rf_version){};
     }
     reply->is_complete |= request->is_complete && call->wake_ns == 0;
     RF_ASSERT(!reply->is_complete || reply->status != 0);
-    if (reply->is_complete || call->resume != NULL) {
+    if (reply->is_complete || call->resume != nullptr) {
         rf_writer_clear(&request->head);
         request->target_offset = request->target_size = 0;
         rf_writer_clear(&request->body);
-    } else if (call->watch != NULL) { /* it may keep its request for days */
+    } else if (call->watch != nullptr) { /* it may keep its request for days */
         rf_buffer_shrink(context->pool, &request->head.buffer);
         rf_buffer_shrink(context->pool, &request->body.buffer);
     }

@@ -13,7 +13,7 @@ const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_
 {
     const struct rf_result result = rf_service_use(context, name, need);
     call->reply.state = result.state;
-    if (result.unbuilt != NULL) {
+    if (result.unbuilt != nullptr) {
         rf_rpc_await_ring(call, context);
     } else if (result.is_ring_empty) {
         rf_rpc_fail(call, result.code,
@@ -25,7 +25,7 @@ const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_
     } else if (result.code != RF_CODE_OK) {
         rf_rpc_fail(call, result.code, "%s", result.message);
     }
-    if (result.group != NULL) {
+    if (result.group != nullptr) {
         call->work += need == RF_NEED_OWNER ? rf_work_of_keys(result.group, 1, 0) : 0;
         rf_api_set_version(call, result.group);
     }
@@ -35,7 +35,7 @@ const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_
 bool rf_api_find_next(struct rf_rpc *call, const struct rf_service_context *context,
                       const struct rf_group *group, const struct rf_group **ret_next)
 {
-    if (group == NULL) {
+    if (group == nullptr) {
         return false;
     }
     if (rf_service_next_group(context, group, call->request.started_ns, &call->ring.version_min,
@@ -44,7 +44,7 @@ bool rf_api_find_next(struct rf_rpc *call, const struct rf_service_context *cont
         return false;
     }
     /* A ring that lacks some of its members would name wrong owners. */
-    if (*ret_next != NULL && (*ret_next)->omitted_count > 0) {
+    if (*ret_next != nullptr && (*ret_next)->omitted_count > 0) {
         rf_rpc_fail(call, RF_CODE_UNAVAILABLE,
                     "the next ring of the group %s is too large for this registry; announce "
                     "smaller weights%s",
@@ -52,7 +52,7 @@ bool rf_api_find_next(struct rf_rpc *call, const struct rf_service_context *cont
                     group->spec.placement == RF_PLACEMENT_V2 ? "" : ", or raise -max-ring-memory");
         return false;
     }
-    if (*ret_next != NULL) {
+    if (*ret_next != nullptr) {
         rf_api_set_version(call, *ret_next);
     }
     return true;
@@ -64,7 +64,7 @@ const struct rf_group *rf_api_with_shares(struct rf_rpc *call,
 {
     /* An empty ring has only shares of 0, and a 304 shows none, so neither needs a build. */
     call->needs_shares =
-        group != NULL && wants_shares && group->in_ring_count > 0 && !call->reply.is_cached;
+        group != nullptr && wants_shares && group->in_ring_count > 0 && !call->reply.is_cached;
     if (!call->needs_shares) {
         return group;
     }
@@ -76,10 +76,10 @@ const struct rf_group *rf_api_with_shares(struct rf_rpc *call,
     const struct rf_group *found =
         rf_api_find(call, context, rf_slice(group->name, group->name_size), RF_NEED_SHARES);
     /* While a ring is rebuilt, the search returns an earlier version, which may be too old. */
-    if (found != NULL && found->version < call->ring.version_min) {
+    if (found != nullptr && found->version < call->ring.version_min) {
         rf_service_request_ring(context, group);
         rf_rpc_await_ring(call, context);
-        return NULL;
+        return nullptr;
     }
     return found;
 }
@@ -90,15 +90,15 @@ const struct rf_member *rf_api_member_with_share(struct rf_rpc *call,
                                                  const struct rf_group **group)
 {
     const struct rf_group *found =
-        member == NULL ? NULL : rf_api_with_shares(call, context, *group, wants_shares);
-    if (found == NULL) {
-        return NULL;
+        member == nullptr ? nullptr : rf_api_with_shares(call, context, *group, wants_shares);
+    if (found == nullptr) {
+        return nullptr;
     }
     /* Shares belong to the members of the version that has the ring. A member that has joined since
      * is returned unchanged. */
     const struct rf_member *earlier =
-        found == *group ? NULL : rf_group_member(found, rf_slice_text(member->id));
-    if (earlier == NULL) {
+        found == *group ? nullptr : rf_group_member(found, rf_slice_text(member->id));
+    if (earlier == nullptr) {
         return member;
     }
     *group = found;
@@ -139,7 +139,7 @@ static int read_meta(const struct rf_request *request, char buffer[RF_META_TEXT_
 bool rf_api_get_filter(const struct rf_request *request, char buffer[RF_META_TEXT_SIZE],
                        struct rf_member_filter *ret_filter)
 {
-    *ret_filter = (struct rf_member_filter){0};
+    *ret_filter = (struct rf_member_filter){};
     struct rf_error err;
     struct rf_slice names;
     int code = read_meta(request, buffer, &ret_filter->meta, &err);
@@ -167,7 +167,7 @@ const struct rf_member *rf_api_find_member(struct rf_rpc *call,
                                            struct rf_slice name, struct rf_slice id,
                                            const struct rf_group **ret_group)
 {
-    const struct rf_member *member = NULL;
+    const struct rf_member *member = nullptr;
     const struct rf_result result = rf_service_find_member(context->catalog, name, id, &member);
     call->reply.state = result.state;
     if (result.code == RF_CODE_NOT_FOUND) {
@@ -194,7 +194,7 @@ const struct rf_group *rf_api_get_group(const struct rf_request *request, enum r
     /* A long poll would take an empty name for all groups, whereas rf_api_find refuses it. */
     return name.size == 0 || long_poll(request, name, need != RF_NEED_MEMBERS)
                ? rf_api_find(request->call, request->context, name, need)
-               : NULL;
+               : nullptr;
 }
 
 bool rf_api_admit_list(struct rf_rpc *call, const struct rf_service_context *context)
@@ -216,10 +216,10 @@ bool rf_api_get_list(const struct rf_request *request)
 struct rf_body_view rf_api_list_view(const struct rf_request *request)
 {
     struct rf_rpc *call = request->call;
-    struct rf_body_view view = rf_rpc_view(call, request->context, NULL);
+    struct rf_body_view view = rf_rpc_view(call, request->context, nullptr);
     view.readable = rf_readable_groups(request->context, call->token);
-    if (view.readable.data != NULL) {
-        call->reply.version = (struct rf_version){0};
+    if (view.readable.data != nullptr) {
+        call->reply.version = (struct rf_version){};
         call->reply.is_cached = false;
     }
     return view;
@@ -242,7 +242,8 @@ bool rf_api_admit_discovery(const struct rf_request *request, struct rf_slice na
         return false;
     }
     const char *reason = rf_service_warm_up_reason(catalog);
-    if (reason != NULL && result.group == NULL) { /* the list of all groups may lack some too */
+    if (reason != nullptr &&
+        result.group == nullptr) { /* the list of all groups may lack some too */
         rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", reason);
         return false;
     }
@@ -259,7 +260,7 @@ void rf_api_reply_discovery(const struct rf_request *request, const struct rf_bo
         return;
     }
     request->call->reply.state = result.state;
-    if (name.size > 0 && result.group == NULL) {
+    if (name.size > 0 && result.group == nullptr) {
         rf_write(rf_request_reply_json(request), empty);
         return;
     }
@@ -337,7 +338,7 @@ const struct rf_group *rf_api_find_hot_keys(struct rf_rpc *call,
                                             struct rf_slice name, struct rf_hot_list *ret_list)
 {
     const struct rf_group *group = rf_api_find(call, context, name, RF_NEED_OWNER);
-    if (group != NULL) {
+    if (group != nullptr) {
         rf_hot_keys_list(context->sampler->hot, group, context->now_ns, ret_list);
         ret_list->has_texts &= context->principal.is_admin;
         call->work += RF_HOT_LIST_WORK_SIZE + rf_work_of_keys(group, ret_list->count, 0);
@@ -361,15 +362,15 @@ const struct rf_batch *rf_api_match_keys(struct rf_rpc *call, const struct rf_wi
     /* The batches are in the call's state, because they can take several turns. The hashes are
      * computed again in each turn and for each ring, since the placement may differ. */
     const struct rf_without rings[] = {*without, {.group = next}};
-    struct rf_batch *batches = rf_rpc_state(call, 2 * sizeof(batches[0]), NULL);
-    for (size_t r = 0; batches != NULL && r < 2 && rings[r].group != NULL; r++) {
+    struct rf_batch *batches = rf_rpc_state(call, 2 * sizeof(batches[0]), nullptr);
+    for (size_t r = 0; batches != nullptr && r < 2 && rings[r].group != nullptr; r++) {
         uint64_t hashes[RF_WIRE_KEYS_MAX];
         for (size_t i = 0; i < count; i++) {
             hashes[i] = rf_placement_spec_hash(rings[r].group->spec, keys[i].data, keys[i].size);
         }
         if (!rf_batch_continue(&batches[r], &rings[r], hashes, count, &call->work)) {
             call->is_deferred = true;
-            return NULL;
+            return nullptr;
         }
     }
     return batches;

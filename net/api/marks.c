@@ -21,9 +21,9 @@ void rf_api_draft_pin_key(struct rf_lease_draft *draft, struct rf_slice key)
 {
     struct rf_mark *mark = &draft->request.mark;
     mark->position = rf_placement_spec_hash(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), key.data, key.size);
-    const char *text = NULL;
+    const char *text = nullptr;
     if (!mark->is_lifted && key.size > 0 &&
-        rf_lease_draft_copy(draft, "key", key, &text, NULL) == 0 && rf_text_is_printable(text)) {
+        rf_lease_draft_copy(draft, "key", key, &text, nullptr) == 0 && rf_text_is_printable(text)) {
         mark->key = text;
     }
 }
@@ -48,7 +48,7 @@ static const char *state_of(const struct rf_mark_item *item, const struct rf_gro
                             size_t pins_before)
 {
     const struct rf_mark *mark = &item->mark;
-    if (group == NULL) {
+    if (group == nullptr) {
         return "absent";
     }
     if (item->is_fenced != rf_source_kinds[group->source].has_fencing_tokens) {
@@ -58,7 +58,7 @@ static const char *state_of(const struct rf_mark_item *item, const struct rf_gro
         return "active";
     }
     const struct rf_member *member = rf_group_member(group, rf_slice_text(mark->id));
-    if (member == NULL || !rf_member_state_is_running(member->state)) {
+    if (member == nullptr || !rf_member_state_is_running(member->state)) {
         return "absent";
     }
     if (mark->kind == RF_MARK_PIN && group->spec.placement != RF_PLACEMENT_V2) {
@@ -75,16 +75,17 @@ static bool is_selected(struct rf_mark_query query, struct rf_slice readable,
 {
     return (!query.has_kind || mark->kind == query.kind) &&
            (query.group.size == 0 || rf_slice_equal_text(query.group, mark->group)) &&
-           (readable.data == NULL || rf_patterns_match(readable, rf_slice_text(mark->group)));
+           (readable.data == nullptr || rf_patterns_match(readable, rf_slice_text(mark->group)));
 }
 
 /* A mark that was set before its group existed is in both stores. It is listed once. */
 static bool is_duplicate(const struct rf_tree *marks, const struct rf_mark_item *item,
                          const struct rf_group *group)
 {
-    const bool is_group_fenced = group != NULL && rf_source_kinds[group->source].has_fencing_tokens;
+    const bool is_group_fenced =
+        group != nullptr && rf_source_kinds[group->source].has_fencing_tokens;
     return item->is_fenced != is_group_fenced &&
-           rf_marks_find(marks, &item->mark, is_group_fenced) != NULL;
+           rf_marks_find(marks, &item->mark, is_group_fenced) != nullptr;
 }
 
 void rf_api_visit_marks(const struct rf_rpc *call, const struct rf_service_context *context,
@@ -93,9 +94,9 @@ void rf_api_visit_marks(const struct rf_rpc *call, const struct rf_service_conte
     const struct rf_catalog *catalog = context->catalog;
     const struct rf_slice readable = rf_readable_groups(context, call->token);
     const char *name = "";
-    const struct rf_group *group = NULL;
+    const struct rf_group *group = nullptr;
     bool shows_keys = false;
-    size_t pins_counts[2] = {0};
+    size_t pins_counts[2] = {};
     RF_TREE_EACH(struct rf_mark_item, item, catalog->marks) {
         struct rf_mark mark = item->mark;
         if (!is_selected(query, readable, &mark)) {
@@ -107,7 +108,7 @@ void rf_api_visit_marks(const struct rf_rpc *call, const struct rf_service_conte
             shows_keys = rf_may_operate(context, call->token, name);
             pins_counts[false] = pins_counts[true] = 0;
         }
-        mark.key = shows_keys ? mark.key : NULL;
+        mark.key = shows_keys ? mark.key : nullptr;
         if (!is_duplicate(catalog->marks, item, group)) {
             visit(argument, &mark, state_of(item, group, pins_counts[item->is_fenced]));
         }

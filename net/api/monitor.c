@@ -18,7 +18,7 @@
 void rf_monitor_live(const struct rf_request *request)
 {
     const char *hung_thread = atomic_load(&request->context->info->hung_thread);
-    if (hung_thread != NULL) {
+    if (hung_thread != nullptr) {
         rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "a %s thread hangs; restart this registry",
                     hung_thread);
         return;
@@ -33,12 +33,12 @@ void rf_monitor_ready(const struct rf_request *request)
         return;
     }
     const char *reason = rf_service_unready_reason(request->context);
-    if (reason == NULL && needs_current &&
-        rf_reply_mark_of(rf_catalog_state(request->context->catalog, NULL)) ==
+    if (reason == nullptr && needs_current &&
+        rf_reply_mark_of(rf_catalog_state(request->context->catalog, nullptr)) ==
             RF_REPLY_MARK_ALONE) {
         reason = "this registry is alone; use another registry, or run regfast doctor";
     }
-    if (reason == NULL) {
+    if (reason == nullptr) {
         rf_monitor_live(request);
     } else {
         rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", reason);
@@ -137,9 +137,9 @@ static void write_node(struct rf_writer *out, const struct rf_service_context *c
     write_label(out, ",engine=", info->engine);
     write_label(out, ",engine_reason=", info->engine_reason);
     rf_write(out, "} 1\n");
-    write_metric(out, RF_METRIC_regfast_ready, rf_service_unready_reason(context) == NULL);
+    write_metric(out, RF_METRIC_regfast_ready, rf_service_unready_reason(context) == nullptr);
     write_family(out, RF_METRIC_regfast_cluster_state);
-    write_states(out, "registry", rf_catalog_state(catalog, NULL));
+    write_states(out, "registry", rf_catalog_state(catalog, nullptr));
     write_states(out, "groups", rf_service_worst_state(catalog));
     write_sources(out, context);
     write_metric(out, RF_METRIC_regfast_workers, info->workers_count);
@@ -182,7 +182,7 @@ static void write_series(struct rf_writer *out, const struct rf_counter_info *ro
         text += text_size + (text[text_size] == ',');
     }
     const char *suffix = strrchr(row->name, '_');
-    if (suffix != NULL && strcmp(suffix, "_ms") == 0) {
+    if (suffix != nullptr && strcmp(suffix, "_ms") == 0) {
         rf_write_format(out, " %" PRIu64 ".%03" PRIu64 "\n", value / 1000, value % 1000);
     } else {
         rf_write_format(out, " %" PRIu64 "\n", value);
@@ -376,7 +376,7 @@ static void write_exits(struct rf_writer *out, const char *group, const uint64_t
         if (rf_reason_is_exit(reason)) {
             write_label(out, "regfast_member_exits_total{group=", group);
             rf_write_format(out, ",reason=\"%s\"} %" PRIu64 "\n", rf_member_reason_name(reason),
-                            counts != NULL ? counts[reason] : 0);
+                            counts != nullptr ? counts[reason] : 0);
         }
     }
 }
@@ -384,15 +384,15 @@ static void write_exits(struct rf_writer *out, const char *group, const uint64_t
 /* The next group from *index on that has recent exits, but is not exported any more; or NULL. */
 static const struct rf_group_exits *next_former(const struct rf_catalog *catalog, size_t *index)
 {
-    while (catalog->exits != NULL && *index < catalog->exits->count) {
+    while (catalog->exits != nullptr && *index < catalog->exits->count) {
         const struct rf_group_exits *entry = &catalog->exits->groups[(*index)++];
         if (rf_group_exits_are_recent(entry, rf_clock_ns()) &&
-            (rf_catalog_group(catalog, entry->group, strlen(entry->group)) == NULL ||
+            (rf_catalog_group(catalog, entry->group, strlen(entry->group)) == nullptr ||
              !rf_catalog_has_metrics_for(catalog, entry->group))) {
             return entry;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* These families outlive their groups. */
@@ -406,21 +406,21 @@ static void encode_outages(struct rf_writer *out, const struct rf_catalog *catal
         write_down(out, group->name,
                    rf_group_is_down(group) || rf_group_exits_show_loss(entry, rf_clock_ns()));
     }
-    for (size_t i = 0; !out->has_failed && (entry = next_former(catalog, &i)) != NULL;) {
+    for (size_t i = 0; !out->has_failed && (entry = next_former(catalog, &i)) != nullptr;) {
         if (entry->is_lost) {
             write_down(out, entry->group, true);
         }
     }
     write_family(out, RF_METRIC_regfast_member_exits_total);
-    write_exits(out, RF_OTHER_GROUPS, catalog->exits != NULL ? catalog->exits->others : NULL);
+    write_exits(out, RF_OTHER_GROUPS, catalog->exits != nullptr ? catalog->exits->others : nullptr);
     for (size_t i = 0; i < exported_count(catalog) && !out->has_failed; i++) {
         const char *group = rf_catalog_group_at(catalog, i)->name;
         entry = rf_exits_find(catalog->exits, group);
         if (strcmp(group, RF_OTHER_GROUPS) != 0) {
-            write_exits(out, group, entry != NULL ? entry->counts : NULL);
+            write_exits(out, group, entry != nullptr ? entry->counts : nullptr);
         }
     }
-    for (size_t i = 0; !out->has_failed && (entry = next_former(catalog, &i)) != NULL;) {
+    for (size_t i = 0; !out->has_failed && (entry = next_former(catalog, &i)) != nullptr;) {
         write_exits(out, entry->group, entry->counts);
     }
 }
@@ -454,7 +454,7 @@ static void encode_groups(struct rf_writer *out, const struct rf_body_view *view
  * have recent exits. */
 static uint64_t variant_of_groups(const struct rf_body_view *view)
 {
-    uint64_t versions[RF_METRICS_GROUPS_MAX] = {0};
+    uint64_t versions[RF_METRICS_GROUPS_MAX] = {};
     for (size_t i = 0; i < exported_count(view->catalog); i++) {
         const struct rf_group *group = rf_group_for_shares(rf_catalog_group_at(view->catalog, i));
         versions[i] = rf_ring_has_shares(group->ring) ? group->version : 0;
@@ -462,7 +462,7 @@ static uint64_t variant_of_groups(const struct rf_body_view *view)
     const struct rf_exits *exits = view->catalog->exits;
     const uint64_t now_ns = rf_clock_ns();
     uint64_t recent_count = 0;
-    for (size_t i = 0; exits != NULL && i < exits->count; i++) {
+    for (size_t i = 0; exits != nullptr && i < exits->count; i++) {
         recent_count += rf_group_exits_are_recent(&exits->groups[i], now_ns);
     }
     return XXH3_64bits_withSeed(versions, sizeof(versions), recent_count);
@@ -473,17 +473,17 @@ static uint64_t variant_of_groups(const struct rf_body_view *view)
 static bool build_rings(struct rf_rpc *call, const struct rf_service_context *context)
 {
     const struct rf_catalog *catalog = context->catalog;
-    size_t *next = rf_rpc_state(call, sizeof(*next), NULL);
-    for (; next != NULL && *next < exported_count(catalog); ++*next) {
+    size_t *next = rf_rpc_state(call, sizeof(*next), nullptr);
+    for (; next != nullptr && *next < exported_count(catalog); ++*next) {
         const struct rf_group *group = rf_catalog_group_at(catalog, *next);
         const struct rf_slice name = rf_slice(group->name, group->name_size);
-        if (rf_service_use(context, name, RF_NEED_SHARES).unbuilt != NULL) {
+        if (rf_service_use(context, name, RF_NEED_SHARES).unbuilt != nullptr) {
             rf_rpc_await_ring(call, context);
             return false;
         }
         call->ring.end_ns = 0; /* each ring has its own timeout */
     }
-    return next != NULL;
+    return next != nullptr;
 }
 
 void rf_monitor_metrics(const struct rf_request *request)
@@ -498,10 +498,10 @@ void rf_monitor_metrics(const struct rf_request *request)
         (wants_shares && !build_rings(call, context))) {
         return;
     }
-    struct rf_body_view view = rf_rpc_view(call, context, NULL);
+    struct rf_body_view view = rf_rpc_view(call, context, nullptr);
     view.state = rf_service_list(context->catalog).state;
     call->work += rf_work_of_statistics(context) + 8 * exported_count(context->catalog);
-    if (rf_rpc_attach_body(call, context, &format, &view) != NULL) {
+    if (rf_rpc_attach_body(call, context, &format, &view) != nullptr) {
         struct rf_writer *out = rf_rpc_reply(call, 200, "text/plain; version=0.0.4; charset=utf-8");
         write_node(out, context);
         write_hosts(out, context->info);
@@ -561,7 +561,7 @@ static void encode_targets(struct rf_writer *out, const struct rf_body_view *vie
     rf_write(out, "[");
     struct rf_tree_cursor cursor = rf_group_members(view->group, rf_slice_text(""), 0);
     const struct rf_member *member;
-    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
+    while (!out->has_failed && (member = rf_group_next(&cursor)) != nullptr) {
         if (rf_member_state_is_running(member->state)) {
             rf_write_comma(out);
             rf_body_write_member(out, view, member, cursor.value, write_target);
@@ -601,7 +601,7 @@ static bool continue_group(struct rf_rpc *call, const struct rf_group *group, co
     struct listing *listing = call->state;
     struct rf_writer *out = &call->reply.body;
     struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(after), 0);
-    for (const struct rf_member *member; (member = rf_group_next(&cursor)) != NULL;) {
+    for (const struct rf_member *member; (member = rf_group_next(&cursor)) != nullptr;) {
         if (out->has_failed || rf_writer_size(out) + call->work >= part_size(&call->reply)) {
             return false;
         }
@@ -624,11 +624,11 @@ static bool continue_listing(struct rf_rpc *call, const struct rf_catalog *catal
     const struct listing *listing = call->state;
     const struct rf_slice last = rf_slice_text(listing->group);
     const struct rf_group *group = rf_catalog_group(catalog, last.data, last.size);
-    if (group != NULL && !continue_group(call, group, listing->id)) {
+    if (group != nullptr && !continue_group(call, group, listing->id)) {
         return false;
     }
     struct rf_group_list list = rf_group_list(catalog, readable, last);
-    while ((group = rf_group_list_next(&list)) != NULL) {
+    while ((group = rf_group_list_next(&list)) != nullptr) {
         if (!continue_group(call, group, "")) {
             return false;
         }
@@ -643,14 +643,14 @@ static void stream_targets(const struct rf_request *request)
 {
     struct rf_rpc *call = request->call;
     const struct rf_service_context *context = request->context;
-    struct listing *listing = rf_rpc_state(call, sizeof(*listing), NULL);
+    struct listing *listing = rf_rpc_state(call, sizeof(*listing), nullptr);
     struct rf_result result;
-    if (listing == NULL || !rf_api_admit_discovery(request, rf_slice_text(""), &result)) {
+    if (listing == nullptr || !rf_api_admit_discovery(request, rf_slice_text(""), &result)) {
         return;
     }
     const struct rf_slice readable = rf_readable_groups(context, call->token);
     const uint64_t readable_hash =
-        readable.data != NULL ? XXH3_64bits(readable.data, readable.size) : 0;
+        readable.data != nullptr ? XXH3_64bits(readable.data, readable.size) : 0;
     if (!call->reply.has_parts) {
         call->reply.state = result.state;
         listing->readable_hash = readable_hash;

@@ -33,7 +33,7 @@ enum { LEGACY = RF_ROUTE_LEGACY | RF_ROUTE_GROUP_IN_QUERY };
 const struct rf_route rf_routes[] = {
     {"/v1/match/{group}/{key...}", RF_ALLOW_GET, RF_METHOD_MATCH, RF_ACCESS_READ, rf_v1_match, 0,
      "zone, spread, cost, next_owner, without, since, wait"},
-    {"/match", ALLOW_ONLY_GET, RF_METHOD_MATCH, RF_ACCESS_READ, rf_legacy_match, LEGACY, NULL},
+    {"/match", ALLOW_ONLY_GET, RF_METHOD_MATCH, RF_ACCESS_READ, rf_legacy_match, LEGACY, nullptr},
     {"/v1/match/{group}", ALLOW_ONLY_POST, RF_METHOD_MATCH_MANY, RF_ACCESS_READ, rf_v1_match_many,
      0, "next_owner, without, simulate"},
     {"/v1/route/{group}", RF_ALLOW_GET, RF_METHOD_ROUTE, RF_ACCESS_READ, rf_v1_route, 0,
@@ -77,27 +77,28 @@ const struct rf_route rf_routes[] = {
     {"/v1/groups/{group}/hot", RF_ALLOW_GET, RF_METHOD_HOT_KEYS, RF_ACCESS_READ, rf_v1_hot_keys, 0,
      "key"},
     {"/v1/history", RF_ALLOW_GET, RF_METHOD_HISTORY, RF_ACCESS_LIST, rf_v1_history, 0, "id, limit"},
-    {"/openapi.json", RF_ALLOW_GET, RF_METHOD_SCHEMA, RF_ACCESS_PUBLIC, rf_v1_openapi, 0, NULL},
+    {"/openapi.json", RF_ALLOW_GET, RF_METHOD_SCHEMA, RF_ACCESS_PUBLIC, rf_v1_openapi, 0, nullptr},
 
     {"/members", ALLOW_ONLY_GET, RF_METHOD_MEMBERS, RF_ACCESS_READ, rf_legacy_members, LEGACY,
-     NULL},
+     nullptr},
     /* The Go registry redirects these two. */
-    {"/match/", ALLOW_ONLY_GET, RF_METHOD_MATCH, RF_ACCESS_READ, rf_legacy_match, LEGACY, NULL},
+    {"/match/", ALLOW_ONLY_GET, RF_METHOD_MATCH, RF_ACCESS_READ, rf_legacy_match, LEGACY, nullptr},
     {"/members/", ALLOW_ONLY_GET, RF_METHOD_MEMBERS, RF_ACCESS_READ, rf_legacy_members, LEGACY,
-     NULL},
+     nullptr},
     {"/R/Match", RF_ALLOW_POST, RF_METHOD_MATCH, RF_ACCESS_READ, rf_connect_match,
-     RF_ROUTE_GROUP_IN_BODY, NULL},
+     RF_ROUTE_GROUP_IN_BODY, nullptr},
     {"/R/Members", RF_ALLOW_POST, RF_METHOD_MEMBERS, RF_ACCESS_READ, rf_connect_members,
-     RF_ROUTE_GROUP_IN_BODY, NULL},
+     RF_ROUTE_GROUP_IN_BODY, nullptr},
 
-    {"/livez", ALLOW_PROBES, RF_METHOD_HEALTH, RF_ACCESS_HEALTH, rf_monitor_live, 0, NULL},
-    {"/readyz", ALLOW_PROBES, RF_METHOD_HEALTH, RF_ACCESS_HEALTH, rf_monitor_ready, 0, NULL},
-    {"/metrics", RF_ALLOW_GET, RF_METHOD_METRICS, RF_ACCESS_MONITOR, rf_monitor_metrics, 0, NULL},
+    {"/livez", ALLOW_PROBES, RF_METHOD_HEALTH, RF_ACCESS_HEALTH, rf_monitor_live, 0, nullptr},
+    {"/readyz", ALLOW_PROBES, RF_METHOD_HEALTH, RF_ACCESS_HEALTH, rf_monitor_ready, 0, nullptr},
+    {"/metrics", RF_ALLOW_GET, RF_METHOD_METRICS, RF_ACCESS_MONITOR, rf_monitor_metrics, 0,
+     nullptr},
     {"/v1/sd/prometheus", RF_ALLOW_GET, RF_METHOD_MEMBERS, RF_ACCESS_LIST, rf_monitor_targets, 0,
      "group"},
     {"/v1/sd/traefik", RF_ALLOW_GET, RF_METHOD_MEMBERS, RF_ACCESS_LIST, rf_v1_traefik, 0, "group"},
 
-    {"/", RF_ALLOW_GET, RF_METHOD_UI, RF_ACCESS_PUBLIC, rf_ui_html, 0, NULL},
+    {"/", RF_ALLOW_GET, RF_METHOD_UI, RF_ACCESS_PUBLIC, rf_ui_html, 0, nullptr},
     {"/v1/status", RF_ALLOW_GET, RF_METHOD_INFO, RF_ACCESS_MONITOR, rf_ui_status, 0, ""},
     {"/v1/ring/{group}", RF_ALLOW_GET, RF_METHOD_UI, RF_ACCESS_READ, rf_ui_ring, 0, "since, wait"},
     {"/v1/registries", RF_ALLOW_GET, RF_METHOD_UI, RF_ACCESS_MONITOR, rf_ui_registries, 0, ""},
@@ -142,13 +143,13 @@ static const struct rf_route *find_route(struct rf_request *request, struct rf_r
 {
     if (!rf_request_init(request, call, context)) {
         rf_rpc_fail_memory(call);
-        return NULL;
+        return nullptr;
     }
     const struct rf_route *route = rf_router_match(rf_routes, rf_routes_count, request);
-    if (route == NULL) {
+    if (route == nullptr) {
         refuse_path(call, request->path);
     } else if (route->handler == rf_ui_html && rf_ui_redirect(request)) {
-        return NULL;
+        return nullptr;
     }
     return route;
 }
@@ -157,7 +158,7 @@ void rf_routes_admit(struct rf_rpc *call, const struct rf_service_context *conte
 {
     struct rf_request request;
     const struct rf_route *route = find_route(&request, call, context);
-    if (route != NULL) {
+    if (route != nullptr) {
         (void)rf_router_admit(route, &request);
     }
     rf_request_fini(&request);
@@ -167,7 +168,7 @@ void rf_routes_answer(struct rf_rpc *call, const struct rf_service_context *cont
 {
     struct rf_request request;
     const struct rf_route *route = find_route(&request, call, context);
-    if (route != NULL) {
+    if (route != nullptr) {
         rf_router_run(route, &request);
     }
     rf_request_fini(&request);

@@ -41,7 +41,7 @@ struct rf_alarm *rf_alarms_take(struct rf_alarms *alarms);
 /* The earliest alarm; NULL: none. */
 static inline struct rf_alarm *rf_alarms_first(const struct rf_alarms *alarms)
 {
-    return alarms->count == 0 ? NULL : alarms->heap[0].alarm;
+    return alarms->count == 0 ? nullptr : alarms->heap[0].alarm;
 }
 
 static inline bool rf_alarm_is_set(const struct rf_alarm *alarm)

@@ -29,20 +29,20 @@ struct rf_buffer *rf_buffer_get(struct rf_buffer_pool *pool, size_t size)
         size = class_sizes[class];
     }
     if (size > pool->size_max - pool->size) {
-        return NULL;
+        return nullptr;
     }
-    struct rf_buffer *buffer = class < RF_BUFFER_CLASSES_COUNT ? pool->spare[class] : NULL;
-    if (buffer != NULL) {
+    struct rf_buffer *buffer = class < RF_BUFFER_CLASSES_COUNT ? pool->spare[class] : nullptr;
+    if (buffer != nullptr) {
         pool->spare[class] = buffer->next;
         pool->spare_count[class]--;
     } else {
         buffer = malloc(size);
-        if (buffer == NULL) {
-            return NULL;
+        if (buffer == nullptr) {
+            return nullptr;
         }
     }
     pool->size += size;
-    buffer->next = NULL;
+    buffer->next = nullptr;
     buffer->size_max = (uint32_t)(size - sizeof(*buffer));
     buffer->begin = 0;
     buffer->end = 0;
@@ -51,7 +51,7 @@ struct rf_buffer *rf_buffer_get(struct rf_buffer_pool *pool, size_t size)
 
 void rf_buffer_put(struct rf_buffer_pool *pool, struct rf_buffer *buffer)
 {
-    if (buffer == NULL) {
+    if (buffer == nullptr) {
         return;
     }
     size_t size = rf_buffer_size(buffer);
@@ -78,18 +78,18 @@ struct rf_buffer *rf_buffer_detach(struct rf_buffer_pool *pool, struct rf_buffer
     rf_buffer_disown(pool, buffer);
     buffer->size_max = buffer->end;
     struct rf_buffer *trimmed = realloc(buffer, rf_buffer_size(buffer));
-    return trimmed != NULL ? trimmed : buffer;
+    return trimmed != nullptr ? trimmed : buffer;
 }
 
 void rf_buffer_shrink(struct rf_buffer_pool *pool, struct rf_buffer **buffer)
 {
     struct rf_buffer *old = *buffer;
     const uint32_t used = (uint32_t)rf_buffer_used(old);
-    if (old == NULL || used == old->size_max) {
+    if (old == nullptr || used == old->size_max) {
         return;
     }
     struct rf_buffer *exact = malloc(sizeof(*exact) + used);
-    if (exact == NULL) {
+    if (exact == nullptr) {
         return;
     }
     *exact = (struct rf_buffer){.size_max = used, .end = used};
@@ -118,17 +118,17 @@ bool rf_buffer_reserve(struct rf_buffer_pool *pool, struct rf_buffer **buffer, s
 {
     struct rf_buffer *old = *buffer;
     size_t used = rf_buffer_used(old);
-    if (old == NULL || old->size_max - used < size) {
+    if (old == nullptr || old->size_max - used < size) {
         /* Grow by half, to keep repeated appends amortized O(1). */
         size_t wanted = used + size;
-        if (old != NULL && wanted < used + used / 2) {
+        if (old != nullptr && wanted < used + used / 2) {
             wanted = used + used / 2;
         }
         struct rf_buffer *larger = rf_buffer_get(pool, wanted);
-        if (larger == NULL) {
+        if (larger == nullptr) {
             return false;
         }
-        if (old != NULL) {
+        if (old != nullptr) {
             memcpy(larger->data, old->data + old->begin, used);
             larger->end = (uint32_t)used;
             rf_buffer_put(pool, old);
@@ -157,7 +157,7 @@ void rf_buffer_pool_fini(struct rf_buffer_pool *pool)
 {
     RF_ASSERT(pool->size == 0);
     for (unsigned i = 0; i < RF_BUFFER_CLASSES_COUNT; i++) {
-        while (pool->spare[i] != NULL) {
+        while (pool->spare[i] != nullptr) {
             struct rf_buffer *buffer = pool->spare[i];
             pool->spare[i] = buffer->next;
             free(buffer);

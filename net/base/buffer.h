@@ -92,12 +92,12 @@ static inline size_t rf_size_min(uint64_t a, size_t b)
 /* What a buffer counts in its pool; 0 for NULL. */
 static inline size_t rf_buffer_size(const struct rf_buffer *buffer)
 {
-    return buffer == NULL ? 0 : sizeof(*buffer) + buffer->size_max;
+    return buffer == nullptr ? 0 : sizeof(*buffer) + buffer->size_max;
 }
 
 static inline size_t rf_buffer_used(const struct rf_buffer *buffer)
 {
-    return buffer == NULL ? 0 : buffer->end - buffer->begin;
+    return buffer == nullptr ? 0 : buffer->end - buffer->begin;
 }
 
 static inline size_t rf_buffer_space(const struct rf_buffer *buffer)

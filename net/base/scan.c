@@ -7,8 +7,8 @@ struct rf_slice rf_scan_until(struct rf_slice *text, char separator)
 {
     const char *begin = (const char *)text->data;
     const char *found = memchr(begin, separator, text->size);
-    const size_t size = found == NULL ? text->size : (size_t)(found - begin);
-    const size_t taken = size + (found != NULL);
+    const size_t size = found == nullptr ? text->size : (size_t)(found - begin);
+    const size_t taken = size + (found != nullptr);
     *text = rf_slice(begin + taken, text->size - taken);
     return rf_slice(begin, size);
 }

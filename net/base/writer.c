@@ -93,7 +93,7 @@ void rf_write_json(struct rf_writer *writer, const char *before, const char *tex
     size_t size = plain_size(text);
     const bool is_whole = text[size] == '\0';
     uint8_t *at = rf_writer_extend(writer, before_size + 1 + size + is_whole);
-    if (at == NULL) {
+    if (at == nullptr) {
         return;
     }
     at = mempcpy(at, before, before_size);

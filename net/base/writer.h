@@ -35,9 +35,9 @@ bool rf_writer_grow(struct rf_writer *writer, size_t size);
 /* Appends `size` >= 1 bytes for the caller to fill. NULL: out of memory. */
 static inline uint8_t *rf_writer_extend(struct rf_writer *writer, size_t size)
 {
-    const bool has_space = writer->buffer != NULL && rf_buffer_space(writer->buffer) >= size;
+    const bool has_space = writer->buffer != nullptr && rf_buffer_space(writer->buffer) >= size;
     if (!has_space && !rf_writer_grow(writer, size)) {
-        return NULL;
+        return nullptr;
     }
     writer->buffer->end += (uint32_t)size;
     return writer->buffer->data + writer->buffer->end - size;
@@ -49,9 +49,9 @@ void rf_writer_consume(struct rf_writer *writer, size_t size);
 /* Empties the writer, and resets `has_failed`. */
 static inline void rf_writer_clear(struct rf_writer *writer)
 {
-    if (writer->buffer != NULL) {
+    if (writer->buffer != nullptr) {
         rf_buffer_put(writer->pool, writer->buffer);
-        writer->buffer = NULL;
+        writer->buffer = nullptr;
     }
     writer->has_failed = false;
 }
@@ -64,14 +64,14 @@ static inline size_t rf_writer_size(const struct rf_writer *writer)
 /* Never NULL. Lifetime: until the writer changes. */
 static inline const uint8_t *rf_writer_data(const struct rf_writer *writer)
 {
-    return writer->buffer == NULL ? (const uint8_t *)""
-                                  : writer->buffer->data + writer->buffer->begin;
+    return writer->buffer == nullptr ? (const uint8_t *)""
+                                     : writer->buffer->data + writer->buffer->begin;
 }
 
 static inline void rf_write_bytes(struct rf_writer *writer, const void *data, size_t size)
 {
-    uint8_t *space = size == 0 ? NULL : rf_writer_extend(writer, size);
-    if (space != NULL) {
+    uint8_t *space = size == 0 ? nullptr : rf_writer_extend(writer, size);
+    if (space != nullptr) {
         memcpy(space, data, size);
     }
 }

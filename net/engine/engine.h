@@ -125,7 +125,7 @@ RF_NODISCARD int rf_engine_epoll_new(int listener_fd, struct rf_engine **ret_eng
 /* Frees an engine whose sockets have all been closed (RF_EVENT_CLOSED seen). NULL is allowed. */
 static inline void rf_engine_free(struct rf_engine *engine)
 {
-    if (engine != NULL) {
+    if (engine != nullptr) {
         engine->ops->free(engine);
     }
 }

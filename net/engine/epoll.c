@@ -61,7 +61,7 @@ static void *tag_wake(struct engine *engine)
 static void epoll_free(struct rf_engine *base)
 {
     struct engine *engine = engine_of(base);
-    RF_ASSERT(engine->due == NULL);
+    RF_ASSERT(engine->due == nullptr);
     rf_close(&engine->epoll_fd);
     rf_close(&engine->base.wake_fd);
     free(engine);
@@ -81,7 +81,7 @@ static bool epoll_accept_stop(struct rf_engine *base)
 {
     struct engine *engine = engine_of(base);
     (void)epoll_ctl(engine->epoll_fd, EPOLL_CTL_DEL, engine->listener_fd,
-                    NULL); /* ENOENT is fine */
+                    nullptr); /* ENOENT is fine */
     return true;
 }
 
@@ -186,7 +186,7 @@ static int epoll_wait_ready(struct rf_engine *base, uint64_t timeout_ns)
 {
     struct engine *engine = engine_of(base);
     RF_ASSERT(engine->ready_index == engine->ready_count);
-    const bool is_due = engine->due != NULL || engine->accept_error != 0;
+    const bool is_due = engine->due != nullptr || engine->accept_error != 0;
     const int timeout_ms = is_due ? 0 : rf_timeout_ms(timeout_ns, 0);
     int count = epoll_wait(engine->epoll_fd, engine->ready, RF_ENGINE_BATCH_MAX, timeout_ms);
     if (count < 0 && errno != EINTR) {
@@ -195,7 +195,7 @@ static int epoll_wait_ready(struct rf_engine *base, uint64_t timeout_ns)
     engine->ready_index = 0;
     engine->ready_count = count < 0 ? 0 : count;
     engine->accepts_left = RF_ENGINE_ACCEPTS_MAX;
-    return count > 0 || engine->due != NULL || engine->accept_error != 0;
+    return count > 0 || engine->due != nullptr || engine->accept_error != 0;
 }
 
 static bool next_due(struct engine *engine, struct rf_event *ret_event)
@@ -207,7 +207,7 @@ static bool next_due(struct engine *engine, struct rf_event *ret_event)
         return true;
     }
     struct rf_engine_socket *socket = engine->due;
-    if (socket == NULL) {
+    if (socket == nullptr) {
         return false;
     }
     RF_ASSERT((socket->state & STATE_DUE) != 0);
@@ -236,7 +236,7 @@ static bool next_accepted(struct engine *engine, struct rf_event *ret_event)
 {
     while (engine->accepts_left > 0) {
         engine->accepts_left--;
-        int fd = accept4(engine->listener_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+        int fd = accept4(engine->listener_fd, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (fd >= 0) {
             *ret_event = (struct rf_event){.kind = RF_EVENT_ACCEPTED, .result = fd};
             return true;
@@ -248,7 +248,7 @@ static bool next_accepted(struct engine *engine, struct rf_event *ret_event)
         if (errno != ECONNABORTED && errno != EINTR && errno != EPROTO) {
             int error = -errno;
             engine->ready_index++;
-            (void)epoll_ctl(engine->epoll_fd, EPOLL_CTL_DEL, engine->listener_fd, NULL);
+            (void)epoll_ctl(engine->epoll_fd, EPOLL_CTL_DEL, engine->listener_fd, nullptr);
             *ret_event = (struct rf_event){.kind = RF_EVENT_ACCEPT_FAILED, .result = error};
             return true;
         }

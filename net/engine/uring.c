@@ -96,7 +96,7 @@ static struct engine *engine_of(struct rf_engine *base)
 static void uring_free(struct rf_engine *base)
 {
     struct engine *engine = engine_of(base);
-    RF_ASSERT(engine->todo == NULL && engine->due == NULL && engine->quiet == NULL);
+    RF_ASSERT(engine->todo == nullptr && engine->due == nullptr && engine->quiet == nullptr);
     RF_ASSERT(engine->quiet_count == 0);
     if (engine->ring.ring_fd >= 0) {
         io_uring_queue_exit(&engine->ring);
@@ -127,7 +127,7 @@ static void todo_add(struct engine *engine, struct rf_engine_socket *socket, uin
     socket->todo |= bit;
     if ((socket->todo & TODO_LISTED) == 0) {
         socket->todo |= TODO_LISTED;
-        socket->todo_next = NULL;
+        socket->todo_next = nullptr;
         *engine->todo_end = socket;
         engine->todo_end = &socket->todo_next;
     }
@@ -221,7 +221,7 @@ static void uring_close(struct rf_engine *base, struct rf_engine_socket *socket)
 static struct io_uring_sqe *get_entry(struct engine *engine)
 {
     struct io_uring_sqe *sqe = io_uring_get_sqe(&engine->ring);
-    if (sqe == NULL && io_uring_submit(&engine->ring) > 0) {
+    if (sqe == nullptr && io_uring_submit(&engine->ring) > 0) {
         sqe = io_uring_get_sqe(&engine->ring);
     }
     return sqe;
@@ -235,13 +235,13 @@ static void tag(struct io_uring_sqe *sqe, void *pointer, enum tag kind)
 static bool submit_receive(struct engine *engine, struct rf_engine_socket *socket)
 {
     struct io_uring_sqe *sqe = get_entry(engine);
-    if (sqe == NULL) {
+    if (sqe == nullptr) {
         return false;
     }
     if ((engine->features & RF_ENGINE_MULTISHOT_RECEIVE) != 0 && may_multishot(socket)) {
-        io_uring_prep_recv_multishot(sqe, socket->fd, NULL, 0, 0);
+        io_uring_prep_recv_multishot(sqe, socket->fd, nullptr, 0, 0);
     } else {
-        io_uring_prep_recv(sqe, socket->fd, NULL, engine->buffers.size, 0);
+        io_uring_prep_recv(sqe, socket->fd, nullptr, engine->buffers.size, 0);
     }
     sqe->flags |= IOSQE_BUFFER_SELECT;
     sqe->buf_group = 0;
@@ -255,7 +255,7 @@ static bool submit_cancel(struct engine *engine, struct rf_engine_socket *socket
 {
     RF_ASSERT((socket->state & STATE_ARMED) != 0 && socket->inflight > 0);
     struct io_uring_sqe *sqe = get_entry(engine);
-    if (sqe == NULL) {
+    if (sqe == nullptr) {
         return false;
     }
     io_uring_prep_cancel64(sqe, (uintptr_t)socket | TAG_RECEIVE, 0);
@@ -268,7 +268,7 @@ static bool submit_cancel(struct engine *engine, struct rf_engine_socket *socket
 static bool submit_send(struct engine *engine, struct rf_engine_socket *socket)
 {
     struct io_uring_sqe *sqe = get_entry(engine);
-    if (sqe == NULL) {
+    if (sqe == nullptr) {
         return false;
     }
     io_uring_prep_send(sqe, socket->fd, socket->send_data, socket->send_size, MSG_NOSIGNAL);
@@ -288,7 +288,7 @@ static bool submit_send(struct engine *engine, struct rf_engine_socket *socket)
 /* Turns the todo list into SQEs. False: the submission queue is full. */
 static bool submit_todo(struct engine *engine)
 {
-    while (engine->todo != NULL) {
+    while (engine->todo != nullptr) {
         struct rf_engine_socket *socket = engine->todo;
         if ((socket->todo & TODO_CANCEL) != 0) {
             bool is_armed = (socket->state & (STATE_ARMED | STATE_CANCELLING)) == STATE_ARMED;
@@ -311,7 +311,7 @@ static bool submit_todo(struct engine *engine)
             socket->todo &= (uint8_t)~TODO_SEND;
         }
         engine->todo = socket->todo_next;
-        if (engine->todo == NULL) {
+        if (engine->todo == nullptr) {
             engine->todo_end = &engine->todo;
         }
         socket->todo = 0;
@@ -327,33 +327,34 @@ static bool submit_standing(struct engine *engine)
 {
     if (!engine->is_wake_armed) {
         struct io_uring_sqe *sqe = get_entry(engine);
-        if (sqe == NULL) {
+        if (sqe == nullptr) {
             return false;
         }
         io_uring_prep_read(sqe, engine->base.wake_fd, &engine->wakes, sizeof(engine->wakes), 0);
-        tag(sqe, NULL, TAG_WAKE);
+        tag(sqe, nullptr, TAG_WAKE);
         engine->is_wake_armed = true;
     }
     if (engine->is_accept_wanted && !engine->is_accept_armed) {
         struct io_uring_sqe *sqe = get_entry(engine);
-        if (sqe == NULL) {
+        if (sqe == nullptr) {
             return false;
         }
         /* With SOCK_NONBLOCK, io_uring would return EAGAIN instead of waiting. */
         if ((engine->features & RF_ENGINE_MULTISHOT_ACCEPT) != 0) {
-            io_uring_prep_multishot_accept(sqe, engine->listener_fd, NULL, NULL, SOCK_CLOEXEC);
+            io_uring_prep_multishot_accept(sqe, engine->listener_fd, nullptr, nullptr,
+                                           SOCK_CLOEXEC);
         } else {
-            io_uring_prep_accept(sqe, engine->listener_fd, NULL, NULL, SOCK_CLOEXEC);
+            io_uring_prep_accept(sqe, engine->listener_fd, nullptr, nullptr, SOCK_CLOEXEC);
         }
-        tag(sqe, NULL, TAG_ACCEPT);
+        tag(sqe, nullptr, TAG_ACCEPT);
         engine->is_accept_armed = true;
     } else if (!engine->is_accept_wanted && engine->is_accept_armed) {
         struct io_uring_sqe *sqe = get_entry(engine);
-        if (sqe == NULL) {
+        if (sqe == nullptr) {
             return false;
         }
         io_uring_prep_cancel64(sqe, TAG_ACCEPT, 0);
-        tag(sqe, NULL, TAG_ACCEPT_CANCEL);
+        tag(sqe, nullptr, TAG_ACCEPT_CANCEL);
     }
     return true;
 }
@@ -385,7 +386,7 @@ static int uring_wait(struct rf_engine *base, uint64_t timeout_ns)
     recycle(engine);
     bool is_all = submit_standing(engine);
     is_all = submit_todo(engine) && is_all;
-    if (!is_all || engine->due != NULL || engine->quiet_count > QUIET_HELD_MAX) {
+    if (!is_all || engine->due != nullptr || engine->quiet_count > QUIET_HELD_MAX) {
         timeout_ns = 0;
     }
     const int code = timeout_ns == 0 ? submit_and_peek(&engine->ring)
@@ -400,7 +401,7 @@ static int uring_wait(struct rf_engine *base, uint64_t timeout_ns)
     engine->is_quiet_done =
         io_uring_sq_ready(&engine->ring) == 0 &&
         (IO_URING_READ_ONCE(*engine->ring.sq.kflags) & IORING_SQ_CQ_OVERFLOW) == 0;
-    return engine->ready_left > 0 || engine->due != NULL || engine->quiet_count > QUIET_HELD_MAX;
+    return engine->ready_left > 0 || engine->due != nullptr || engine->quiet_count > QUIET_HELD_MAX;
 }
 
 /* ---- completion ---- */
@@ -499,7 +500,7 @@ static bool on_send(struct engine *engine, struct rf_engine_socket *socket, int 
  * send. */
 static bool next_quiet(struct engine *engine, struct rf_event *ret_event)
 {
-    while (engine->quiet != NULL && engine->is_quiet_done) {
+    while (engine->quiet != nullptr && engine->is_quiet_done) {
         struct rf_engine_socket *socket = engine->quiet;
         engine->quiet = socket->quiet_next;
         engine->quiet_count--;
@@ -578,7 +579,7 @@ static bool uring_next(struct rf_engine *base, struct rf_event *ret_event)
         return true;
     }
     struct rf_engine_socket *socket = engine->due;
-    if (socket == NULL) {
+    if (socket == nullptr) {
         return false;
     }
     RF_ASSERT(socket->inflight == 0 && socket->fd < 0); /* the worker may free it now */

@@ -25,13 +25,13 @@ struct probe {
 /* Submits the prepared SQEs, and returns the result of one CQE. */
 static int complete(struct io_uring *ring, unsigned *ret_flags)
 {
-    struct io_uring_cqe *cqe = NULL;
+    struct io_uring_cqe *cqe = nullptr;
     struct __kernel_timespec timeout = {.tv_sec = 1};
-    int code = io_uring_submit_and_wait_timeout(ring, &cqe, 1, &timeout, NULL);
+    int code = io_uring_submit_and_wait_timeout(ring, &cqe, 1, &timeout, nullptr);
     if (code < 0) {
         return code;
     }
-    if (cqe == NULL) {
+    if (cqe == nullptr) {
         return -ETIME;
     }
     int result = cqe->res;
@@ -51,11 +51,11 @@ static int try_receive(struct probe *probe, bool is_multishot)
     unsigned flags = 0;
     if (send(pair[1], "x", 1, MSG_NOSIGNAL) == 1) {
         struct io_uring_sqe *sqe = io_uring_get_sqe(&probe->ring);
-        RF_ASSERT(sqe != NULL);
+        RF_ASSERT(sqe != nullptr);
         if (is_multishot) {
-            io_uring_prep_recv_multishot(sqe, pair[0], NULL, 0, 0);
+            io_uring_prep_recv_multishot(sqe, pair[0], nullptr, 0, 0);
         } else {
-            io_uring_prep_recv(sqe, pair[0], NULL, probe->buffers.size, 0);
+            io_uring_prep_recv(sqe, pair[0], nullptr, probe->buffers.size, 0);
         }
         sqe->flags |= IOSQE_BUFFER_SELECT;
         sqe->buf_group = 0;
@@ -98,8 +98,8 @@ static int try_multishot_accept(struct probe *probe)
         goto done;
     }
     struct io_uring_sqe *sqe = io_uring_get_sqe(&probe->ring);
-    RF_ASSERT(sqe != NULL);
-    io_uring_prep_multishot_accept(sqe, listener, NULL, NULL, SOCK_CLOEXEC);
+    RF_ASSERT(sqe != nullptr);
+    io_uring_prep_multishot_accept(sqe, listener, nullptr, nullptr, SOCK_CLOEXEC);
     result = complete(&probe->ring, &flags);
     if (result >= 0) {
         (void)close(result);
@@ -121,12 +121,12 @@ static int send_quietly(struct io_uring *ring, int fd, const uint8_t *data, size
 {
     enum { SEND = 1, LAST = 2 };
     struct io_uring_sqe *sqe = io_uring_get_sqe(ring);
-    RF_ASSERT(sqe != NULL);
+    RF_ASSERT(sqe != nullptr);
     io_uring_prep_send(sqe, fd, data, size, MSG_NOSIGNAL | MSG_WAITALL | MSG_DONTWAIT);
     sqe->flags |= IOSQE_CQE_SKIP_SUCCESS;
     io_uring_sqe_set_data64(sqe, SEND);
     sqe = io_uring_get_sqe(ring);
-    RF_ASSERT(sqe != NULL);
+    RF_ASSERT(sqe != nullptr);
     io_uring_prep_nop(sqe);
     io_uring_sqe_set_data64(sqe, LAST);
     int code = io_uring_submit_and_wait(ring, 1);
@@ -191,7 +191,7 @@ static bool has_operations(struct io_uring *ring)
     static const int operations[] = {IORING_OP_ACCEPT, IORING_OP_RECV, IORING_OP_SEND,
                                      IORING_OP_READ, IORING_OP_ASYNC_CANCEL};
     struct io_uring_probe *probe = io_uring_get_probe_ring(ring);
-    bool has_all = probe != NULL;
+    bool has_all = probe != nullptr;
     for (size_t i = 0; has_all && i < sizeof(operations) / sizeof(operations[0]); i++) {
         has_all = io_uring_opcode_supported(probe, operations[i]);
     }
@@ -203,7 +203,7 @@ static bool has_operations(struct io_uring *ring)
 static int try_features(struct probe *probe, unsigned features_off, struct rf_error *err)
 {
     unsigned features = 0;
-    struct io_uring_probe empty = {0};
+    struct io_uring_probe empty = {};
     int code = io_uring_register_probe(&probe->ring, &empty, 0);
     if (code < 0) { /* a seccomp profile may deny this call alone */
         return rf_error_set(err, code, "io_uring_register: %s", strerror(-code));
@@ -249,7 +249,7 @@ struct probe_call {
 
 static int probe_all(struct probe_call *call)
 {
-    struct probe probe = {0};
+    struct probe probe = {};
     unsigned features = RF_ENGINE_DEFER_TASKRUN & ~call->features_off;
     int code = rf_uring_init(&probe.ring, PROBE_ENTRIES, features != 0);
     if ((code == -EINVAL || code == -EOPNOTSUPP) && features != 0) { /* Linux before 6.15 */
@@ -273,7 +273,7 @@ static void *run(void *context)
 {
     struct probe_call *call = context;
     call->code = probe_all(call);
-    return NULL;
+    return nullptr;
 }
 
 /* Runs on its own thread. The kernel tears a ring down asynchronously and then interrupts the
@@ -282,11 +282,11 @@ int rf_engine_uring_probe(unsigned features_off, unsigned *ret_features, struct 
 {
     struct probe_call call = {.features_off = features_off};
     pthread_t thread;
-    int code = -pthread_create(&thread, NULL, run, &call);
+    int code = -pthread_create(&thread, nullptr, run, &call);
     if (code < 0) {
         return rf_error_set(err, code, "io_uring probe thread: %s", strerror(-code));
     }
-    (void)pthread_join(thread, NULL);
+    (void)pthread_join(thread, nullptr);
     if (call.code < 0) {
         return rf_error_set(err, call.code, "%s", call.err.text);
     }

@@ -56,7 +56,7 @@ static int poll_ring(const struct io_uring *ring, uint64_t timeout_ns)
         return poll(&readable, 1, rf_timeout_ms(timeout_ns, 0));
     }
     const struct timespec timeout = rf_clock_timespec(timeout_ns);
-    return ppoll(&readable, 1, &timeout, NULL);
+    return ppoll(&readable, 1, &timeout, nullptr);
 }
 
 /* No wake-up is lost between the two calls. The descriptor is readable while any CQE is posted or
@@ -95,8 +95,8 @@ int rf_uring_submit_and_wait(struct io_uring *ring, uint64_t timeout_ns)
 
 static void *map(size_t size)
 {
-    void *memory = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    return memory == MAP_FAILED ? NULL : memory;
+    void *memory = mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    return memory == MAP_FAILED ? nullptr : memory;
 }
 
 static size_t ring_size(unsigned count)
@@ -111,7 +111,7 @@ int rf_uring_buffers_init(struct rf_uring_buffers *buffers, struct io_uring *rin
     *buffers = (struct rf_uring_buffers){.count = count, .size = size};
     buffers->ring = map(ring_size(count));
     buffers->data = map((size_t)count * size);
-    if (buffers->ring == NULL || buffers->data == NULL) {
+    if (buffers->ring == nullptr || buffers->data == nullptr) {
         rf_uring_buffers_fini(buffers);
         return -ENOMEM;
     }
@@ -135,11 +135,11 @@ int rf_uring_buffers_init(struct rf_uring_buffers *buffers, struct io_uring *rin
 
 void rf_uring_buffers_fini(struct rf_uring_buffers *buffers)
 {
-    if (buffers->ring != NULL) {
+    if (buffers->ring != nullptr) {
         (void)munmap(buffers->ring, ring_size(buffers->count));
     }
-    if (buffers->data != NULL) {
+    if (buffers->data != nullptr) {
         (void)munmap(buffers->data, (size_t)buffers->count * buffers->size);
     }
-    *buffers = (struct rf_uring_buffers){0};
+    *buffers = (struct rf_uring_buffers){};
 }

@@ -91,8 +91,8 @@ static struct checked *add_member(struct rf_checks *checks, const struct rf_leas
         sizeof(struct checked) + rf_text_size(lease->member.addr) + rf_text_size(lease->check);
     struct checked *checked =
         rf_map_add(&checks->by_name, size, lease->member.id, lease->member.group);
-    if (checked == NULL) {
-        return NULL;
+    if (checked == nullptr) {
+        return nullptr;
     }
     char *at = checked->texts;
     checked->lease.member.group = checked->key.group;
@@ -110,7 +110,8 @@ static struct checked *add_member(struct rf_checks *checks, const struct rf_leas
 static struct checked *find_member(const struct rf_checks *checks, const struct rf_lease *lease)
 {
     struct checked *checked = rf_map_find(&checks->by_name, lease->member.id, lease->member.group);
-    while (checked != NULL && (checked->backend != checks->visited || !is_same(checked, lease))) {
+    while (checked != nullptr &&
+           (checked->backend != checks->visited || !is_same(checked, lease))) {
         checked = rf_map_find_next(checked);
     }
     return checked;
@@ -121,15 +122,15 @@ static void take_member(void *context, const struct rf_lease *lease,
 {
     struct rf_checks *checks = context;
     struct checked *checked = find_member(checks, lease);
-    if (checked == NULL) {
+    if (checked == nullptr) {
         struct rf_host_port service;
         struct rf_check_target target;
-        if (rf_host_port_parse(lease->member.addr, 0, &service, NULL) < 0 ||
-            rf_check_target_parse_untrusted(lease->check, &service, &target, NULL) < 0) {
+        if (rf_host_port_parse(lease->member.addr, 0, &service, nullptr) < 0 ||
+            rf_check_target_parse_untrusted(lease->check, &service, &target, nullptr) < 0) {
             return;
         }
         checked = add_member(checks, lease, &target);
-        if (checked == NULL) {
+        if (checked == nullptr) {
             checks->is_incomplete = true;
             return;
         }
@@ -180,7 +181,7 @@ static uint64_t take_list(struct rf_checks *checks, uint64_t now_ns)
 static bool can_check(struct rf_checks *checks, const struct checked *checked)
 {
     if (checked->check.target.kind != RF_CHECK_TCP && checks->http_code == 0) {
-        struct rf_error err = {0};
+        struct rf_error err = {};
         checks->http_code = rf_curl_load(&err) < 0 ? err.code : 1;
         if (checks->http_code < 0) {
             rf_log(&checks->shared->log, RF_LOG_ERROR,
@@ -204,7 +205,7 @@ static void report(struct rf_checks *checks, struct checked *checked)
                                               : RF_LEASE_CHECK_PASSES,
         .is_timeout = health->is_timeout,
         .has_passed = health->has_passed,
-        .output = output[0] != '\0' ? output : NULL,
+        .output = output[0] != '\0' ? output : nullptr,
     };
     struct rf_lease_check_result *reported = &checked->reported;
     if (result.state == reported->state && result.is_timeout == reported->is_timeout &&
@@ -214,7 +215,7 @@ static void report(struct rf_checks *checks, struct checked *checked)
     (void)rf_lease_lock(checks->shared);
     if (checked->backend->report_check(checked->backend, &checked->lease, &result) == 0) {
         *reported = result;
-        reported->output = NULL;
+        reported->output = nullptr;
     }
     rf_lease_unlock(checks->shared);
     rf_lease_wake(checks->shared, RF_THREAD_STREAMS);
@@ -276,8 +277,8 @@ static void scan_idle(struct rf_checks *checks, uint64_t now_ns)
 {
     uint64_t next_ns = UINT64_MAX;
     struct checked *next = RF_LIST_FIRST(&checks->idle, struct checked, link);
-    for (size_t left = checks->by_name.table.count - checks->open_count; left > 0 && next != NULL;
-         left--) {
+    for (size_t left = checks->by_name.table.count - checks->open_count;
+         left > 0 && next != nullptr; left--) {
         struct checked *checked = next;
         next = RF_LIST_NEXT(checked, struct checked, link);
         if (!can_check(checks, checked)) {
@@ -324,7 +325,7 @@ static void *run(void *context)
     while (rf_loop_continues(&checks->shared->loops[RF_THREAD_CHECKS])) {
         iterate(checks);
     }
-    return NULL;
+    return nullptr;
 }
 
 int rf_checks_start(struct rf_checks *checks, struct rf_lease_shared *shared, struct rf_error *err)

@@ -9,7 +9,7 @@ static int execute(struct rf_leases *leases, struct rf_lease_order order)
     const struct rf_lease_request *request = &order.request;
     struct rf_pending_write *write = order.write;
     const bool is_put = request->op == RF_LEASE_PUT;
-    if (is_put && request->lease.token != NULL) {
+    if (is_put && request->lease.token != nullptr) {
         const struct rf_lease_usage usage = rf_leases_usage(leases, request);
         if (rf_lease_check_quota(&usage, request->lease.token, order.quota, &write->result) < 0) {
             write->lease_result.is_over_quota = true;

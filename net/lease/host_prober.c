@@ -65,7 +65,7 @@ static void start_lookup(struct rf_host_prober *prober, struct name *name)
     struct rf_host_port target = {.port = prober->port};
     memcpy(target.host, name->text, strlen(name->text));
     if (prober->resolving_count < LOOKUPS_MAX &&
-        rf_lookup_start(&target, -1, &name->lookup, NULL) == 0) {
+        rf_lookup_start(&target, -1, &name->lookup, nullptr) == 0) {
         prober->resolving[prober->resolving_count++] = name;
     }
 }
@@ -74,14 +74,14 @@ static void finish_lookups(struct rf_host_prober *prober)
 {
     for (size_t i = prober->resolving_count; i-- > 0;) {
         struct name *name = prober->resolving[i];
-        const int count = rf_lookup_take(name->lookup, name->addresses, NULL);
+        const int count = rf_lookup_take(name->lookup, name->addresses, nullptr);
         if (count == -EINPROGRESS) {
             continue;
         }
         name->count = count > 0 ? (size_t)count : name->count;
         name->resolved_round = prober->round;
         rf_lookup_free(name->lookup);
-        name->lookup = NULL;
+        name->lookup = nullptr;
         prober->resolving[i] = prober->resolving[--prober->resolving_count];
     }
 }
@@ -89,7 +89,7 @@ static void finish_lookups(struct rf_host_prober *prober)
 static void forget_unused_names(struct rf_host_prober *prober)
 {
     RF_MAP_EACH(name, &prober->names, struct name) {
-        if (name->lookup == NULL && prober->round >= name->used_round + FORGET_ROUNDS) {
+        if (name->lookup == nullptr && prober->round >= name->used_round + FORGET_ROUNDS) {
             rf_map_delete(&prober->names, name);
         }
     }
@@ -98,16 +98,16 @@ static void forget_unused_names(struct rf_host_prober *prober)
 /* Returns NULL until the first lookup has ended, and if out of memory. */
 static const struct name *resolve(struct rf_host_prober *prober, const char *text)
 {
-    struct name *name = rf_map_get(&prober->names, offsetof(struct name, text), text, NULL);
-    if (name == NULL) {
-        return NULL;
+    struct name *name = rf_map_get(&prober->names, offsetof(struct name, text), text, nullptr);
+    if (name == nullptr) {
+        return nullptr;
     }
     name->used_round = prober->round;
-    if (name->lookup == NULL &&
+    if (name->lookup == nullptr &&
         (name->count == 0 || prober->round >= name->resolved_round + RESOLVE_ROUNDS)) {
         start_lookup(prober, name);
     }
-    return name->resolved_round != 0 ? name : NULL;
+    return name->resolved_round != 0 ? name : nullptr;
 }
 
 /* ---- probes ---- */
@@ -155,8 +155,8 @@ static bool send_probe(struct rf_host_prober *prober, const struct rf_host_name 
         return start_attempt(prober, host, &address);
     }
     const struct name *name = resolve(prober, host->text);
-    bool is_sent = name != NULL;
-    for (size_t i = 0; name != NULL && i < name->count; i++) {
+    bool is_sent = name != nullptr;
+    for (size_t i = 0; name != nullptr && i < name->count; i++) {
         is_sent &= !rf_address_is_local(&name->addresses[i]) &&
                    start_attempt(prober, host, &name->addresses[i]);
     }
@@ -240,7 +240,7 @@ static void *run(void *context)
         struct pollfd wake;
         rf_loop_wait(&prober->loop, &wake, 1, next_ns);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- start and end ---- */
@@ -278,7 +278,7 @@ int rf_host_prober_start(struct rf_lease_shared *shared, uint16_t port,
 
 void rf_host_prober_free(struct rf_host_prober *prober)
 {
-    if (prober == NULL) {
+    if (prober == nullptr) {
         return;
     }
     rf_loop_close(&prober->loop);

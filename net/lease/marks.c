@@ -23,18 +23,18 @@ enum {
 
 static const struct rf_group *find_group(const struct rf_catalog *catalog, const char *name)
 {
-    return catalog != NULL ? rf_catalog_group(catalog, name, strlen(name)) : NULL;
+    return catalog != nullptr ? rf_catalog_group(catalog, name, strlen(name)) : nullptr;
 }
 
 static const struct rf_member *find_member(const struct rf_group *group, const char *id)
 {
-    return group != NULL ? rf_group_member(group, rf_slice_text(id)) : NULL;
+    return group != nullptr ? rf_group_member(group, rf_slice_text(id)) : nullptr;
 }
 
 static bool is_marked_here(const void *leases, const struct rf_mark *named)
 {
     const struct rf_mark *mark = rf_leases_find_mark(leases, named);
-    return mark != NULL && !mark->is_lifted;
+    return mark != nullptr && !mark->is_lifted;
 }
 
 /* Returns whether the member is in the ring and is not drained. It consults `store` because the
@@ -62,8 +62,8 @@ static bool is_last(const struct rf_mark_store *store, const struct rf_group *gr
 bool rf_lease_mark_is_listed(const struct rf_catalog *catalog, const struct rf_mark *mark)
 {
     const struct rf_group *group = find_group(catalog, mark->group);
-    return mark->kind == RF_MARK_REBALANCING_OFF ? group != NULL
-                                                 : find_member(group, mark->id) != NULL;
+    return mark->kind == RF_MARK_REBALANCING_OFF ? group != nullptr
+                                                 : find_member(group, mark->id) != nullptr;
 }
 
 static int fail_unknown(const struct rf_mark *mark, struct rf_error *err)
@@ -129,7 +129,7 @@ static int check_set(const struct rf_lease_marks *marks, const struct rf_catalog
     }
     const int code =
         rf_lease_marks_check(catalog, &(struct rf_mark_store){is_marked_here, leases}, mark, err);
-    if (code == 0 && marks->file == NULL && rf_leases_status(leases).size == 1) {
+    if (code == 0 && marks->file == nullptr && rf_leases_status(leases).size == 1) {
         return rf_error_set(err, -EISCONN,
                             "the only registry has no -data-dir, so its next restart would undo "
                             "this change; start it with -data-dir DIR, or use -force");
@@ -143,7 +143,7 @@ static int check_lift(const struct rf_leases *leases, const struct rf_catalog *c
                       const struct rf_mark *mark, struct rf_error *err)
 {
     if (rf_lease_mark_is_listed(catalog, mark) || !rf_leases_status(leases).has_majority ||
-        rf_leases_find_mark(leases, mark) != NULL) {
+        rf_leases_find_mark(leases, mark) != nullptr) {
         return 0;
     }
     return fail_unknown(mark, err);
@@ -170,16 +170,16 @@ static bool is_running(void *catalog, const struct rf_mark *mark)
 {
     const struct rf_group *group = find_group(catalog, mark->group);
     if (mark->kind == RF_MARK_REBALANCING_OFF) {
-        return group != NULL && group->members_count > group->state_counts[RF_MEMBER_LEFT] +
-                                                           group->state_counts[RF_MEMBER_FAILED];
+        return group != nullptr && group->members_count > group->state_counts[RF_MEMBER_LEFT] +
+                                                              group->state_counts[RF_MEMBER_FAILED];
     }
     const struct rf_member *member = find_member(group, mark->id);
-    return member != NULL && rf_member_state_is_running(member->state);
+    return member != nullptr && rf_member_state_is_running(member->state);
 }
 
 bool rf_lease_marks_are_saved(const struct rf_lease_marks *marks, uint64_t version)
 {
-    return marks->file == NULL || atomic_load(&marks->saved_version) >= version;
+    return marks->file == nullptr || atomic_load(&marks->saved_version) >= version;
 }
 
 void rf_lease_marks_tick(struct rf_lease_marks *marks, const struct rf_catalog *catalog)
@@ -203,10 +203,10 @@ static bool track_expiry(struct rf_map *expired, const struct rf_mark_record *re
     char name[RF_MARK_NAME_SIZE];
     (void)rf_mark_format_name(&record->mark, name);
     if (record->remaining_ms == 0 && !record->mark.is_lifted) {
-        return rf_map_get(expired, sizeof(struct rf_map_key), name, record->mark.group) != NULL;
+        return rf_map_get(expired, sizeof(struct rf_map_key), name, record->mark.group) != nullptr;
     }
     struct rf_map_key *earlier = rf_map_find(expired, name, record->mark.group);
-    if (earlier != NULL) {
+    if (earlier != nullptr) {
         rf_map_delete(expired, earlier);
     }
     return true;

@@ -39,7 +39,7 @@ static void end(struct rf_probes *probes, struct rf_probe *probe, bool may_repea
     struct rf_pending_write *write = probe->write;
     rf_close(&probe->fd);
     rf_lookup_free(probe->lookup);
-    probe->write = NULL;
+    probe->write = nullptr;
     probes->repeating_count -= write->repetitions_count > 0;
     if (!may_repeat || write->repetitions_count == REPETITIONS_COUNT ||
         probes->repeated_count == RF_PROBES_WAITING_MAX) {
@@ -57,7 +57,7 @@ static uint64_t repetition_ns(const struct rf_probes *probes)
 {
     const struct rf_pending_write *write =
         RF_LIST_FIRST(&probes->repeated, struct rf_pending_write, link);
-    if (write == NULL || probes->repeating_count == REPEATING_MAX) {
+    if (write == nullptr || probes->repeating_count == REPEATING_MAX) {
         return UINT64_MAX;
     }
     return write->executed_ns + REPETITION_PAUSE_MS * RF_MS;
@@ -66,7 +66,7 @@ static uint64_t repetition_ns(const struct rf_probes *probes)
 static struct rf_pending_write *take_waiting(struct rf_probes *probes)
 {
     struct rf_pending_write *write = rf_pending_write_pop(&probes->waiting);
-    probes->waiting_count -= write != NULL;
+    probes->waiting_count -= write != nullptr;
     return write;
 }
 
@@ -79,19 +79,19 @@ static bool begin(struct rf_probes *probes, struct rf_probe *probe)
                                .fd = -1,
                                .started_ns = rf_clock_ns()};
     rf_lease_unlock(probes->shared);
-    if (probe->write == NULL && repetition_ns(probes) <= probe->started_ns) {
+    if (probe->write == nullptr && repetition_ns(probes) <= probe->started_ns) {
         probe->write = rf_pending_write_pop(&probes->repeated);
         probe->attempts_count = 1;
         probes->repeated_count--;
         probes->repeating_count++;
     }
-    if (probe->write == NULL) {
+    if (probe->write == nullptr) {
         return false;
     }
     struct rf_host_port target;
-    if (rf_host_port_parse(probe->write->request.lease.member.addr, 0, &target, NULL) < 0 ||
+    if (rf_host_port_parse(probe->write->request.lease.member.addr, 0, &target, nullptr) < 0 ||
         rf_lookup_start(&target, probes->shared->loops[RF_THREAD_CHECKS].wake_fd, &probe->lookup,
-                        NULL) < 0) {
+                        nullptr) < 0) {
         end(probes, probe, false);
     }
     return true;
@@ -102,7 +102,7 @@ static bool begin(struct rf_probes *probes, struct rf_probe *probe)
 static int try_connect(struct rf_probe *probe)
 {
     if (probe->fd < 0) {
-        probe->fd = rf_connect_start(&probe->addresses[probe->refusals_count], NULL);
+        probe->fd = rf_connect_start(&probe->addresses[probe->refusals_count], nullptr);
     }
     return probe->fd < 0 ? probe->fd : rf_connect_result(probe->fd);
 }
@@ -129,7 +129,7 @@ enum progress { RUNNING, NOT_REFUSED, FINISHED };
 static enum progress step(struct rf_lease_shared *shared, struct rf_probe *probe, uint64_t now_ns)
 {
     if (probe->addresses_count == 0) {
-        const int count = rf_lookup_take(probe->lookup, probe->addresses, NULL);
+        const int count = rf_lookup_take(probe->lookup, probe->addresses, nullptr);
         if (count < 0) {
             return count == -EINPROGRESS ? RUNNING : FINISHED;
         }
@@ -167,10 +167,10 @@ size_t rf_probes_run(struct rf_probes *probes, struct pollfd fds[RF_PROBES_MAX],
     bool has_waiting = true;
     for (size_t i = 0; i < RF_PROBES_MAX; i++) {
         struct rf_probe *probe = &probes->probes[i];
-        while (probe->write == NULL && has_waiting) {
+        while (probe->write == nullptr && has_waiting) {
             has_waiting = begin(probes, probe);
         }
-        if (probe->write == NULL) {
+        if (probe->write == nullptr) {
             continue;
         }
         const uint64_t now_ns = rf_clock_ns();
@@ -199,15 +199,15 @@ size_t rf_probes_run(struct rf_probes *probes, struct pollfd fds[RF_PROBES_MAX],
 void rf_probes_fini(struct rf_probes *probes)
 {
     for (size_t i = 0; i < RF_PROBES_MAX; i++) {
-        if (probes->probes[i].write != NULL) {
+        if (probes->probes[i].write != nullptr) {
             end(probes, &probes->probes[i], false);
         }
     }
-    for (struct rf_pending_write *write; (write = take_waiting(probes)) != NULL;) {
+    for (struct rf_pending_write *write; (write = take_waiting(probes)) != nullptr;) {
         rf_pending_write_complete(write);
     }
     for (struct rf_pending_write *write;
-         (write = rf_pending_write_pop(&probes->repeated)) != NULL;) {
+         (write = rf_pending_write_pop(&probes->repeated)) != nullptr;) {
         rf_pending_write_complete(write);
     }
 }

@@ -15,15 +15,15 @@ struct rf_curl rf_curl;
 static const char *find_functions(struct rf_curl *found)
 {
     RF_CURL_FUNCTIONS(FIND)
-    return NULL;
+    return nullptr;
 }
 #else
-#define FIND(name) &&(found->name = dlsym(library, "curl_" #name)) != NULL
+#define FIND(name) &&(found->name = dlsym(library, "curl_" #name)) != nullptr
 /* Returns NULL, or the reason for a failure. */
 static const char *find_functions(struct rf_curl *found)
 {
     void *library = dlopen("libcurl.so.4", RTLD_NOW);
-    return library != NULL RF_CURL_FUNCTIONS(FIND) ? NULL : dlerror();
+    return library != nullptr RF_CURL_FUNCTIONS(FIND) ? nullptr : dlerror();
 }
 #endif
 
@@ -31,7 +31,7 @@ static int load(struct rf_error *err)
 {
     struct rf_curl found;
     const char *reason = find_functions(&found);
-    if (reason != NULL) {
+    if (reason != nullptr) {
         return rf_error_set(err, -ELIBACC, "cannot load libcurl: %s; install libcurl", reason);
     }
     const curl_version_info_data *version = found.version_info(CURLVERSION_NOW);
@@ -52,7 +52,7 @@ int rf_curl_load(struct rf_error *err)
 {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     pthread_mutex_lock(&lock);
-    const int code = rf_curl.global_init != NULL ? 0 : load(err);
+    const int code = rf_curl.global_init != nullptr ? 0 : load(err);
     pthread_mutex_unlock(&lock);
     return code;
 }
@@ -63,9 +63,9 @@ bool rf_transfer_open(struct rf_transfer *transfer, CURLM *multi,
                       const struct rf_transfer_config *config)
 {
     *transfer = (struct rf_transfer){.easy = rf_curl.easy_init(), .multi = multi};
-    for (const char *const *header = config->headers; *header != NULL; header++) {
+    for (const char *const *header = config->headers; *header != nullptr; header++) {
         struct curl_slist *headers = rf_curl.slist_append(transfer->headers, *header);
-        if (headers == NULL) {
+        if (headers == nullptr) {
             return false;
         }
         transfer->headers = headers;
@@ -75,18 +75,19 @@ bool rf_transfer_open(struct rf_transfer *transfer, CURLM *multi,
            SET(HTTP_VERSION,
                config->http_version != 0 ? config->http_version : CURL_HTTP_VERSION_1_1) &&
            SET(HTTPHEADER, transfer->headers) && SET(USERAGENT, "regfast/" RF_VERSION) &&
-           (config->token == NULL ||
+           (config->token == nullptr ||
             (SET(HTTPAUTH, (long)CURLAUTH_BEARER) && SET(XOAUTH2_BEARER, config->token))) &&
            SET(SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2) &&
-           (config->ca_file == NULL || (SET(CAINFO, config->ca_file) && SET(CAPATH, (char *)NULL) &&
-                                        SET(CA_CACHE_TIMEOUT, 0L))) && /* to notice a rotated CA */
+           (config->ca_file == nullptr ||
+            (SET(CAINFO, config->ca_file) && SET(CAPATH, (char *)nullptr) &&
+             SET(CA_CACHE_TIMEOUT, 0L))) && /* to notice a rotated CA */
            SET(TIMEOUT_MS, (long)config->timeout_ms) &&
            SET(CONNECTTIMEOUT_MS, (long)config->connect_timeout_ms) &&
-           (config->on_header == NULL ||
+           (config->on_header == nullptr ||
             (SET(HEADERFUNCTION, config->on_header) && SET(HEADERDATA, config->context))) &&
            SET(WRITEFUNCTION, config->on_body) && SET(WRITEDATA, config->context) &&
            SET(ERRORBUFFER, transfer->error) && SET(PRIVATE, transfer) &&
-           (multi == NULL || rf_curl.multi_add_handle(multi, transfer->easy) == CURLM_OK);
+           (multi == nullptr || rf_curl.multi_add_handle(multi, transfer->easy) == CURLM_OK);
 }
 
 bool rf_transfer_use_files(struct rf_transfer *transfer, const struct rf_tls_files *files)
@@ -97,7 +98,7 @@ bool rf_transfer_use_files(struct rf_transfer *transfer, const struct rf_tls_fil
     for (int i = 0; i < RF_TLS_FILES_COUNT; i++) {
         struct curl_blob blob = {(void *)files->contents[i].data, files->contents[i].size,
                                  CURL_BLOB_COPY};
-        if (blob.data != NULL &&
+        if (blob.data != nullptr &&
             rf_curl.easy_setopt(transfer->easy, options[i], &blob) != CURLE_OK) {
             return false;
         }
@@ -111,7 +112,7 @@ void rf_transfer_close(struct rf_transfer *transfer)
     (void)rf_curl.multi_remove_handle(transfer->multi, transfer->easy);
     rf_curl.easy_cleanup(transfer->easy);
     rf_curl.slist_free_all(transfer->headers);
-    *transfer = (struct rf_transfer){0};
+    *transfer = (struct rf_transfer){};
 }
 
 long rf_transfer_info(const struct rf_transfer *transfer, CURLINFO info)
@@ -129,7 +130,7 @@ void rf_transfers_wait(CURLM *multi, struct pollfd *fds, size_t count, uint64_t 
         extra[i] = (struct curl_waitfd){.fd = fds[i].fd, .events = CURL_WAIT_POLLIN};
     }
     const int timeout_ms = rf_timeout_ms(until_ns, rf_clock_ns());
-    if (rf_curl.multi_poll(multi, extra, (unsigned)count, timeout_ms, NULL) != CURLM_OK) {
+    if (rf_curl.multi_poll(multi, extra, (unsigned)count, timeout_ms, nullptr) != CURLM_OK) {
         (void)poll(fds, count, timeout_ms); /* libcurl refuses NULL, or is out of memory */
     }
 }
@@ -138,7 +139,7 @@ bool rf_transfers_run(CURLM *multi)
 {
     int count;
     const CURLMcode code = rf_curl.multi_perform(multi, &count);
-    for (const CURLMsg *end; (end = rf_curl.multi_info_read(multi, &count)) != NULL;) {
+    for (const CURLMsg *end; (end = rf_curl.multi_info_read(multi, &count)) != nullptr;) {
         struct rf_transfer *transfer;
         if (rf_curl.easy_getinfo(end->easy_handle, CURLINFO_PRIVATE, &transfer) == CURLE_OK) {
             transfer->is_done = true;

@@ -90,7 +90,7 @@ static size_t read_header(const char *line, size_t item_size, size_t count, void
             digits[0] == '0') {
             return 0;
         }
-        request->status = (int)strtol(digits, NULL, 10);
+        request->status = (int)strtol(digits, nullptr, 10);
     } else if (request->status < 200 && (line[0] == '\r' || line[0] == '\n')) {
         request->status = 0; /* the end of an interim response */
     } else if (request->is_grpc) {
@@ -164,18 +164,18 @@ static bool configure(struct rf_http_request *request, const struct rf_check_tar
 
 struct rf_http_request *rf_http_request_new(const struct rf_check_target *target, int fd)
 {
-    RF_ASSERT(rf_curl.easy_init != NULL);
+    RF_ASSERT(rf_curl.easy_init != nullptr);
     struct rf_http_request *request = malloc(sizeof(*request));
-    if (request == NULL) {
-        return NULL;
+    if (request == nullptr) {
+        return nullptr;
     }
     *request = (struct rf_http_request){.multi = rf_curl.multi_init(),
                                         .fd = fd,
                                         .is_grpc = target->kind == RF_CHECK_GRPC,
                                         .has_tls = target->has_tls};
-    if (request->multi == NULL || !configure(request, target)) {
+    if (request->multi == nullptr || !configure(request, target)) {
         rf_http_request_free(request);
-        return NULL;
+        return nullptr;
     }
     return request;
 }
@@ -201,7 +201,7 @@ static const char *describe(CURLcode code)
 static bool has_handshake_failed(const struct rf_http_request *request, CURLcode code)
 {
     return code == CURLE_SSL_CONNECT_ERROR ||
-           (request->status == 0 && strstr(request->transfer.error, " alert ") != NULL);
+           (request->status == 0 && strstr(request->transfer.error, " alert ") != nullptr);
 }
 
 #define ASKS_FOR_CERTIFICATE "the server asks for a client certificate"
@@ -220,8 +220,8 @@ static const char *judge(struct rf_http_request *request, const CURLcode *end)
     if (status >= 200 && !request->is_grpc) {
         return "";
     }
-    if (end == NULL) {
-        return NULL;
+    if (end == nullptr) {
+        return nullptr;
     }
     if (request->is_asked_for_certificate && status == 0) {
         return "no response; " ASKS_FOR_CERTIFICATE;
@@ -247,17 +247,17 @@ struct rf_http_progress rf_http_request_step(struct rf_http_request *request)
         code = rf_curl.multi_socket_action(request->multi, CURL_SOCKET_TIMEOUT, 0, &count);
     }
     const CURLMsg *end = rf_curl.multi_info_read(request->multi, &count);
-    if (end == NULL && code == CURLM_OK) {
+    if (end == nullptr && code == CURLM_OK) {
         return (struct rf_http_progress){request->events != 0 ? request->events : POLLIN,
-                                         judge(request, NULL)};
+                                         judge(request, nullptr)};
     }
-    const CURLcode result = end != NULL ? end->data.result : CURLE_OUT_OF_MEMORY;
+    const CURLcode result = end != nullptr ? end->data.result : CURLE_OUT_OF_MEMORY;
     return (struct rf_http_progress){.verdict = judge(request, &result)};
 }
 
 void rf_http_request_free(struct rf_http_request *request)
 {
-    if (request != NULL) {
+    if (request != nullptr) {
         rf_transfer_close(&request->transfer);
         (void)rf_curl.multi_cleanup(request->multi);
         free(request);
@@ -277,16 +277,17 @@ static size_t keep(const char *bytes, size_t item_size, size_t count, void *body
 static CURLcode perform(struct rf_transfer *transfer, const struct rf_http_call *call, FILE *body)
 {
     char url[CALL_URL_SIZE];
-    const bool is_tls = call->server_name != NULL;
+    const bool is_tls = call->server_name != nullptr;
     const char *host = is_tls ? call->server_name : "localhost";
-    (void)snprintf(url, sizeof(url), strchr(host, ':') != NULL ? "%s://[%s]%s" : "%s://%s%s",
+    (void)snprintf(url, sizeof(url), strchr(host, ':') != nullptr ? "%s://[%s]%s" : "%s://%s%s",
                    is_tls ? "https" : "http", host, call->path);
     char route[RF_HOST_PORT_TEXT_SIZE + 2];
-    (void)snprintf(route, sizeof(route), "::%s", call->socket_path == NULL ? call->address : ":");
+    (void)snprintf(route, sizeof(route), "::%s",
+                   call->socket_path == nullptr ? call->address : ":");
     const struct curl_slist connect_to = {.data = route};
     const struct rf_transfer_config config = {
         .url = url,
-        .headers = {call->json != NULL ? "Content-Type: application/json" : NULL},
+        .headers = {call->json != nullptr ? "Content-Type: application/json" : nullptr},
         .token = call->token,
         .ca_file = call->ca_file,
         .timeout_ms = call->timeout_ms,
@@ -295,11 +296,11 @@ static CURLcode perform(struct rf_transfer *transfer, const struct rf_http_call 
     struct rf_tls_files files = {.paths[RF_TLS_CA] = call->ca_file};
     rf_tls_files_init(&files); /* so that libcurl gets what the library has read */
     const bool is_ready =
-        rf_transfer_open(transfer, NULL, &config) && rf_transfer_use_files(transfer, &files) &&
-        (call->socket_path != NULL ? SET(UNIX_SOCKET_PATH, call->socket_path)
-                                   : SET(CONNECT_TO, &connect_to)) &&
+        rf_transfer_open(transfer, nullptr, &config) && rf_transfer_use_files(transfer, &files) &&
+        (call->socket_path != nullptr ? SET(UNIX_SOCKET_PATH, call->socket_path)
+                                      : SET(CONNECT_TO, &connect_to)) &&
         SET(SSLVERSION, (long)CURL_SSLVERSION_TLSv1_3) && SET(CUSTOMREQUEST, call->method) &&
-        (call->json == NULL || SET(POSTFIELDS, call->json));
+        (call->json == nullptr || SET(POSTFIELDS, call->json));
     rf_tls_files_fini(&files);
     return is_ready ? rf_curl.easy_perform(transfer->easy) : CURLE_OUT_OF_MEMORY;
 }
@@ -309,14 +310,15 @@ static int fail_call(const struct rf_http_call *call, const struct rf_transfer *
 {
     int error = (int)rf_transfer_info(transfer, CURLINFO_OS_ERRNO);
     /* libcurl does not wait for a full backlog, and 7.88.1 reports no errno for it. */
-    if (call->socket_path != NULL &&
+    if (call->socket_path != nullptr &&
         (error == ENOTCONN || error == EAGAIN || (code == CURLE_COULDNT_CONNECT && error == 0))) {
         return rf_error_set(err, -EAGAIN, "the backlog is full");
     }
     if (code == CURLE_COULDNT_CONNECT) {
         error = error != 0 ? error : ECONNREFUSED;
-        return rf_error_set(err, -error, "%s%s",
-                            call->socket_path != NULL ? "" : "cannot connect: ", strerror(error));
+        return rf_error_set(
+            err, -error, "%s%s",
+            call->socket_path != nullptr ? "" : "cannot connect: ", strerror(error));
     }
     if (code == CURLE_OPERATION_TIMEDOUT) {
         return rf_error_set(err, -ETIMEDOUT, "no reply within %llu ms",
@@ -332,13 +334,13 @@ static int fail_call(const struct rf_http_call *call, const struct rf_transfer *
 
 int rf_http_call(const struct rf_http_call *call, char **ret_body, struct rf_error *err)
 {
-    RF_ASSERT(rf_curl.easy_init != NULL && call->timeout_ms > 0);
-    char *text = NULL;
+    RF_ASSERT(rf_curl.easy_init != nullptr && call->timeout_ms > 0);
+    char *text = nullptr;
     size_t size;
     FILE *body = open_memstream(&text, &size);
-    struct rf_transfer transfer = {0};
-    CURLcode code = body != NULL ? perform(&transfer, call, body) : CURLE_OUT_OF_MEMORY;
-    if (body != NULL && (fclose(body) != 0 || text == NULL)) {
+    struct rf_transfer transfer = {};
+    CURLcode code = body != nullptr ? perform(&transfer, call, body) : CURLE_OUT_OF_MEMORY;
+    if (body != nullptr && (fclose(body) != 0 || text == nullptr)) {
         code = CURLE_OUT_OF_MEMORY;
     }
     const int status = code == CURLE_OK ? (int)rf_transfer_info(&transfer, CURLINFO_RESPONSE_CODE)

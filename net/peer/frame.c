@@ -41,7 +41,7 @@ int rf_peer_frame_write(struct rf_peer_framing *framing, struct rf_keyring *keyr
     int size = (int)message.size;
     out[4] = rf_keyring_encrypts_outgoing(keyring) ? ENCRYPTED : PLAIN;
     if (out[4] == ENCRYPTED) {
-        size = rf_crypt_seal(keyring, RF_CRYPT_VERSION, NULL, message, data,
+        size = rf_crypt_seal(keyring, RF_CRYPT_VERSION, nullptr, message, data,
                              out + RF_PEER_HEADER_SIZE, message.size + RF_CRYPT_OVERHEAD);
     } else {
         memcpy(out + RF_PEER_HEADER_SIZE, message.data, message.size);
@@ -89,7 +89,7 @@ int rf_peer_frame_read(struct rf_peer_framing *framing, struct rf_keyring *keyri
                        struct rf_slice input, uint8_t plain[RF_PEER_FRAME_SIZE_MAX],
                        struct rf_slice *ret_message, struct rf_error *err)
 {
-    *ret_message = rf_slice(NULL, 0);
+    *ret_message = rf_slice(nullptr, 0);
     if (!framing->has_preface) {
         return read_preface(framing, input, err);
     }

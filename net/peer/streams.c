@@ -117,18 +117,18 @@ static void close_connection(struct rf_peer_streams *streams, struct connection 
     free(connection->input);
     free(connection->output);
     free(connection);
-    *slot = NULL;
+    *slot = nullptr;
 }
 
 /* Returns the stream to the peer `name`, or NULL. If there are several, returns the one that
  * received data most recently. */
 static const struct connection *find_stream(struct rf_peer_streams *streams, const char *name)
 {
-    const struct connection *best = NULL;
+    const struct connection *best = nullptr;
     EACH_CONNECTION(slot, streams)
     {
-        if (*slot != NULL && (*slot)->stream >= 0 && strcmp((*slot)->name, name) == 0 &&
-            (best == NULL || (*slot)->received_ns > best->received_ns)) {
+        if (*slot != nullptr && (*slot)->stream >= 0 && strcmp((*slot)->name, name) == 0 &&
+            (best == nullptr || (*slot)->received_ns > best->received_ns)) {
             best = *slot;
         }
     }
@@ -154,7 +154,7 @@ static void fail(struct rf_peer_streams *streams, struct connection **slot,
                    rf_address_format(&before.address, address), err->text);
         }
     }
-    if (before.stream >= 0 && find_stream(streams, before.name) == NULL) {
+    if (before.stream >= 0 && find_stream(streams, before.name) == nullptr) {
         rf_counter_add(&shared->counters.peer_streams_lost, 1);
         rf_log(&shared->log, RF_LOG_INFO, "peer_disconnected id=%s reason=\"%s\"",
                RF_QUOTED(before.name), err->text);
@@ -164,13 +164,13 @@ static void fail(struct rf_peer_streams *streams, struct connection **slot,
 static bool grow_buffers(struct connection *connection, size_t capacity)
 {
     uint8_t *input = realloc(connection->input, capacity);
-    connection->input = input != NULL ? input : connection->input;
-    uint8_t *output = input != NULL ? realloc(connection->output, capacity) : NULL;
-    if (output != NULL) {
+    connection->input = input != nullptr ? input : connection->input;
+    uint8_t *output = input != nullptr ? realloc(connection->output, capacity) : nullptr;
+    if (output != nullptr) {
         connection->output = output;
         connection->capacity = capacity;
     }
-    return output != NULL;
+    return output != nullptr;
 }
 
 /* Returns a free slot for a new connection. If too many handshakes in the same direction (incoming
@@ -178,15 +178,15 @@ static bool grow_buffers(struct connection *connection, size_t capacity)
  * finish their handshake cannot use up the slots that the peers need. */
 static struct connection **find_slot(struct rf_peer_streams *streams, bool is_outgoing)
 {
-    struct connection **unused = NULL;
-    struct connection **oldest = NULL;
+    struct connection **unused = nullptr;
+    struct connection **oldest = nullptr;
     size_t count = 0;
     EACH_CONNECTION(slot, streams)
     {
-        if (*slot == NULL) {
-            unused = unused != NULL ? unused : slot;
+        if (*slot == nullptr) {
+            unused = unused != nullptr ? unused : slot;
         } else if ((*slot)->stream < 0 && (*slot)->is_outgoing == is_outgoing) {
-            oldest = oldest == NULL || (*slot)->opened_ns < (*oldest)->opened_ns ? slot : oldest;
+            oldest = oldest == nullptr || (*slot)->opened_ns < (*oldest)->opened_ns ? slot : oldest;
             count++;
         }
     }
@@ -201,11 +201,11 @@ static struct connection **find_slot(struct rf_peer_streams *streams, bool is_ou
 static struct connection *add_connection(struct rf_peer_streams *streams, int fd, bool is_outgoing)
 {
     struct connection **slot = find_slot(streams, is_outgoing);
-    RF_ASSERT(slot != NULL);
+    RF_ASSERT(slot != nullptr);
     struct connection *connection = *slot = calloc(1, sizeof(*connection));
-    if (connection == NULL) {
+    if (connection == nullptr) {
         (void)close(fd);
-        return NULL;
+        return nullptr;
     }
     connection->fd = fd;
     connection->stream = -1;
@@ -214,7 +214,7 @@ static struct connection *add_connection(struct rf_peer_streams *streams, int fd
     if (!grow_buffers(connection, RF_PEER_PREFACE_SIZE + RF_PEER_HELLO_SIZE_MAX) ||
         rf_peer_framing_init(&connection->framing, rf_gossip_label(streams->gossip)) < 0) {
         close_connection(streams, slot);
-        return NULL;
+        return nullptr;
     }
     rf_socket_no_delay(fd);
     memcpy(connection->output, connection->framing.ours, RF_PEER_PREFACE_SIZE);
@@ -232,13 +232,13 @@ static const struct rf_gossip_registry *find_registry(const struct rf_peer_strea
             return &streams->registries.items[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static size_t write_hello(struct rf_peer_streams *streams, struct connection *connection)
 {
     const struct rf_gossip_registry *own = find_registry(streams, streams->name);
-    struct rf_address address = own != NULL ? own->address : (struct rf_address){0};
+    struct rf_address address = own != nullptr ? own->address : (struct rf_address){};
     const struct rf_slice label = connection->framing.label;
     uint8_t label_bytes[UINT8_MAX];
     RF_ASSERT(label.size <= sizeof(label_bytes));
@@ -263,7 +263,7 @@ static size_t write_hello(struct rf_peer_streams *streams, struct connection *co
 static int check_hello(const struct rf_peer_streams *streams, const struct connection *connection,
                        const RfPeer__Hello *hello, struct rf_error *err)
 {
-    if (hello == NULL) {
+    if (hello == nullptr) {
         return rf_error_set(err, RF_EMALFORMED, "the stream does not start with a Hello");
     }
     if (!rf_slice_equal(rf_slice(hello->label.data, hello->label.len), connection->framing.label)) {
@@ -281,7 +281,7 @@ static void close_duplicates(struct rf_peer_streams *streams, const struct conne
     EACH_CONNECTION(slot, streams)
     {
         const struct connection *other = *slot;
-        if (other != NULL && other != newest && strcmp(other->name, newest->name) == 0 &&
+        if (other != nullptr && other != newest && strcmp(other->name, newest->name) == 0 &&
             (other->is_connecting ||
              (other->stream >= 0 && other->run == newest->run && streams->run < newest->run))) {
             close_connection(streams, slot);
@@ -292,7 +292,7 @@ static void close_duplicates(struct rf_peer_streams *streams, const struct conne
 static int open_stream(struct rf_peer_streams *streams, struct connection *connection,
                        const RfPeer__Hello *hello, struct rf_error *err)
 {
-    const bool is_first = find_stream(streams, hello->from) == NULL;
+    const bool is_first = find_stream(streams, hello->from) == nullptr;
     const int stream = rf_leases_open(rf_lease_lock(streams->shared), hello->from, hello->run, err);
     rf_lease_unlock(streams->shared);
     if (stream < 0) {
@@ -330,13 +330,13 @@ static int handle_message(struct rf_peer_streams *streams, struct connection *co
         streams->has_received = true;
         return code;
     }
-    RfPeer__Message *message = rf_peer__message__unpack(NULL, bytes.size, bytes.data);
-    const RfPeer__Hello *hello = message != NULL ? message->hello : NULL;
+    RfPeer__Message *message = rf_peer__message__unpack(nullptr, bytes.size, bytes.data);
+    const RfPeer__Hello *hello = message != nullptr ? message->hello : nullptr;
     int code = check_hello(streams, connection, hello, err);
-    if (code == 0 && hello != NULL) {
+    if (code == 0 && hello != nullptr) {
         code = open_stream(streams, connection, hello, err);
     }
-    rf_peer__message__free_unpacked(message, NULL);
+    rf_peer__message__free_unpacked(message, nullptr);
     return code;
 }
 
@@ -360,7 +360,7 @@ static int receive(struct rf_peer_streams *streams, struct connection *connectio
         used = rf_peer_frame_read(&connection->framing, streams->keyring,
                                   rf_slice(connection->input + at, connection->input_size - at),
                                   streams->message, &message, err);
-        const int code = used > 0 && message.data != NULL
+        const int code = used > 0 && message.data != nullptr
                              ? handle_message(streams, connection, message, err)
                              : used;
         if (code < 0) {
@@ -462,7 +462,7 @@ static bool needs_dial(struct rf_peer_streams *streams, size_t index, uint64_t n
     EACH_CONNECTION(slot, streams)
     {
         const struct connection *connection = *slot;
-        if (connection != NULL && !connection->is_connecting &&
+        if (connection != nullptr && !connection->is_connecting &&
             strcmp(connection->name, registry->name) == 0 &&
             (connection->stream < 0 ||
              now_ns < connection->received_ns + RF_LEASES_OVERDUE_MS * RF_MS)) {
@@ -476,9 +476,9 @@ static bool needs_dial(struct rf_peer_streams *streams, size_t index, uint64_t n
  * reports unreachable registries. The address is dialed again soon. */
 static struct connection *dial(struct rf_peer_streams *streams, const struct rf_address *target)
 {
-    const int fd = rf_connect_start(target, NULL);
-    struct connection *connection = fd >= 0 ? add_connection(streams, fd, true) : NULL;
-    if (connection != NULL) {
+    const int fd = rf_connect_start(target, nullptr);
+    struct connection *connection = fd >= 0 ? add_connection(streams, fd, true) : nullptr;
+    if (connection != nullptr) {
         connection->address = *target;
     }
     return connection;
@@ -511,8 +511,8 @@ static void dial_seeds(struct rf_peer_streams *streams, uint64_t now_ns)
     streams->seeds_dial_ns = now_ns + DIAL_INTERVAL_MS * RF_MS;
     for (size_t i = 0; i < count; i++) {
         struct connection *connection =
-            was_reached(streams, &seeds[i]) ? NULL : dial(streams, &seeds[i]);
-        if (connection != NULL) {
+            was_reached(streams, &seeds[i]) ? nullptr : dial(streams, &seeds[i]);
+        if (connection != nullptr) {
             connection->is_to_seed = true;
         }
     }
@@ -538,7 +538,7 @@ static void dial_all(struct rf_peer_streams *streams)
             streams->dial_ns[i] = now_ns;
             const struct rf_gossip_registry *registry = &streams->registries.items[i];
             struct connection *connection = dial(streams, &registry->address);
-            if (connection != NULL) {
+            if (connection != nullptr) {
                 (void)snprintf(connection->name, sizeof(connection->name), "%s", registry->name);
             }
         }
@@ -556,7 +556,7 @@ static void hint_gossip(struct rf_peer_streams *streams, struct connection *conn
     }
     connection->reconnect_ns = connection->received_ns + RECONNECT_INTERVAL_MS * RF_MS;
     const struct rf_gossip_registry *registry = find_registry(streams, connection->name);
-    if (registry == NULL || registry->state == RF_MEMBER_FAILED) {
+    if (registry == nullptr || registry->state == RF_MEMBER_FAILED) {
         rf_gossip_reconnect(streams->gossip, &connection->address);
     }
 }
@@ -578,9 +578,10 @@ static void take_inbox(struct rf_peer_streams *streams)
     (void)pthread_mutex_unlock(&streams->inbox_mutex);
     for (size_t i = 0; i < count; i++) {
         struct connection *connection = add_connection(streams, accepted[i], false);
-        struct sockaddr_storage peer = {0};
+        struct sockaddr_storage peer = {};
         socklen_t size = sizeof(peer);
-        if (connection != NULL && getpeername(accepted[i], (struct sockaddr *)&peer, &size) == 0) {
+        if (connection != nullptr &&
+            getpeername(accepted[i], (struct sockaddr *)&peer, &size) == 0) {
             rf_address_from_sockaddr((const struct sockaddr *)&peer, &connection->address);
         }
     }
@@ -644,7 +645,7 @@ static void wait_and_receive(struct rf_peer_streams *streams)
     nfds_t count = 1;
     EACH_CONNECTION(slot, streams)
     {
-        if (*slot != NULL) {
+        if (*slot != nullptr) {
             const bool has_output = (*slot)->has_more || (*slot)->is_connecting;
             slots[count] = slot;
             fds[count++] = (struct pollfd){.fd = (*slot)->fd,
@@ -658,9 +659,9 @@ static void wait_and_receive(struct rf_peer_streams *streams)
         rf_gossip_keyring_update(streams->gossip, &streams->keyring_generation, &streams->keyring);
     (void)code;
     for (nfds_t i = 1; i < count; i++) {
-        struct rf_error err = {0};
+        struct rf_error err = {};
         /* close_duplicates may have emptied the slot earlier in this loop. */
-        if (fds[i].revents == 0 || *slots[i] == NULL) {
+        if (fds[i].revents == 0 || *slots[i] == nullptr) {
             continue;
         }
         if ((*slots[i])->is_to_seed) {
@@ -681,8 +682,8 @@ static void *run(void *context)
         take_inbox(streams);
         EACH_CONNECTION(slot, streams)
         {
-            struct rf_error err = {0};
-            if (*slot == NULL) {
+            struct rf_error err = {};
+            if (*slot == nullptr) {
                 continue;
             }
             hint_gossip(streams, *slot);
@@ -704,18 +705,19 @@ static void *run(void *context)
         }
         wait_and_receive(streams);
     }
-    return NULL;
+    return nullptr;
 }
 
 struct rf_peer_streams *rf_peer_streams_new(struct rf_lease_shared *shared, const char *name,
                                             uint64_t run)
 {
     struct rf_peer_streams *streams = calloc(1, sizeof(*streams));
-    if (streams != NULL) {
+    if (streams != nullptr) {
         streams->shared = shared;
         (void)snprintf(streams->name, sizeof(streams->name), "%s", name);
         streams->run = run;
-        (void)pthread_mutex_init(&streams->inbox_mutex, NULL); /* cannot fail with no attributes */
+        (void)pthread_mutex_init(&streams->inbox_mutex,
+                                 nullptr); /* cannot fail with no attributes */
     }
     return streams;
 }
@@ -751,12 +753,12 @@ int rf_peer_streams_start(struct rf_peer_streams *streams, struct rf_gossip *gos
 
 void rf_peer_streams_free(struct rf_peer_streams *streams)
 {
-    if (streams == NULL) {
+    if (streams == nullptr) {
         return;
     }
     EACH_CONNECTION(slot, streams)
     {
-        if (*slot != NULL) {
+        if (*slot != nullptr) {
             close_connection(streams, slot);
         }
     }

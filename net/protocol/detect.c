@@ -30,14 +30,14 @@ static bool detect_http(const uint8_t *data, size_t size, const struct rf_protoc
     } else if (upper_count >= METHOD_SIZE_MIN && data[upper_count] == ' ') {
         *ret_protocol = memcmp(data, "PRI ", 4) == 0 ? &rf_http2_protocol : &rf_http_protocol;
     } else {
-        *ret_protocol = NULL;
+        *ret_protocol = nullptr;
     }
     return true;
 }
 
 bool rf_detect(const uint8_t *data, size_t size, const struct rf_protocol **ret_protocol)
 {
-    int code = rf_wire_preface_check(data, size, NULL);
+    int code = rf_wire_preface_check(data, size, nullptr);
     if (code == 0 || code == RF_EVERSION) { /* the protocol replies with its supported version */
         *ret_protocol = &rf_binary_protocol;
         return true;

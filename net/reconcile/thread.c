@@ -188,13 +188,13 @@ static void take_snapshot_if_due(struct rf_reconciler_thread *thread, uint8_t in
 
 static void describe_externals(struct rf_reconciler_thread *thread)
 {
-    struct rf_externals externals = {0};
+    struct rf_externals externals = {};
     struct rf_reconciler_counters *counters = &thread->reconciler.counters;
     uint64_t skipped_count = 0;
     bool has_any = false;
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
         struct rf_source *source = thread->inputs[i].source;
-        if (source->describe != NULL) {
+        if (source->describe != nullptr) {
             struct rf_external_status *status = &externals.sources[source->external];
             source->describe(source, status);
             rf_claims_describe(&thread->reconciler.claims, source->external, status);
@@ -218,7 +218,7 @@ static void tick_sources(struct rf_reconciler_thread *thread)
     thread->tick_at_ns = now_ns + TICK_INTERVAL_MS * RF_MS;
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
         struct rf_source *source = thread->inputs[i].source;
-        if (source->tick != NULL) {
+        if (source->tick != nullptr) {
             source->tick(source);
         }
     }
@@ -248,7 +248,7 @@ static uint64_t report_catalog(struct rf_reconciler_thread *thread)
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
         struct rf_source *source = thread->inputs[i].source;
         const bool is_complete = !thread->is_commit_wanted && !thread->inputs[i].is_incomplete;
-        if (source->published != NULL) {
+        if (source->published != nullptr) {
             next_ns = rf_earlier(next_ns, source->published(source, catalog, is_complete));
         }
         if (source == thread->writes_source && is_complete && !thread->has_unreported_write) {
@@ -268,7 +268,7 @@ static struct rf_freshness least_fresh(const struct rf_reconciler_thread *thread
     struct rf_freshness freshness = rf_freshness_of(RF_CLUSTER_CURRENT);
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
         const struct rf_source *source = thread->inputs[i].source;
-        if (source->freshness != NULL) {
+        if (source->freshness != nullptr) {
             freshness = rf_freshness_worst(freshness, source->freshness(source));
         }
     }
@@ -341,7 +341,7 @@ static void log_failure(struct rf_reconciler_thread *thread, const char *what,
 static void notify_readers(struct rf_reconciler_thread *thread)
 {
     (void)pthread_mutex_lock(&thread->notify_lock); /* cannot fail: the mutex is not held yet */
-    if (thread->notify != NULL) {
+    if (thread->notify != nullptr) {
         thread->notify(thread->notify_context);
     }
     (void)pthread_mutex_unlock(&thread->notify_lock);
@@ -367,8 +367,8 @@ static void log_overdue_groups(struct rf_reconciler_thread *thread,
 {
     for (size_t i = 0; diff->after->overdue_count > 0 && i < diff->groups_count; i++) {
         const struct rf_group_diff *group = &diff->groups[i];
-        const bool was_overdue = group->before != NULL && group->before->is_overdue;
-        if (group->after != NULL && group->after->is_overdue && !was_overdue &&
+        const bool was_overdue = group->before != nullptr && group->before->is_overdue;
+        if (group->after != nullptr && group->after->is_overdue && !was_overdue &&
             rf_log_admit(&thread->overdue_log, rf_clock_ns(), FAILURE_LINES_PER_MINUTE_MAX, 60)) {
             rf_log(&thread->reconciler.log, RF_LOG_ERROR,
                    "group_overdue group=%s text=\"its new ring is not built, so its answers are "
@@ -392,7 +392,7 @@ static void announce(struct rf_reconciler_thread *thread, struct rf_catalog *cat
     add_history(thread, &diff);
     catalog->is_stalled = &thread->is_stalled;
     if (atomic_load(&thread->ready_ns) == 0 &&
-        rf_catalog_source_state(catalog, NULL) < RF_CLUSTER_STALE) {
+        rf_catalog_source_state(catalog, nullptr) < RF_CLUSTER_STALE) {
         atomic_store(&thread->ready_ns, rf_clock_ns());
     }
     rf_publish(&thread->publisher, &catalog->published);
@@ -401,7 +401,7 @@ static void announce(struct rf_reconciler_thread *thread, struct rf_catalog *cat
     notify_readers(thread);
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
         struct rf_source *source = thread->inputs[i].source;
-        if (source->changed != NULL) {
+        if (source->changed != nullptr) {
             source->changed(source, &diff);
         }
     }
@@ -417,8 +417,8 @@ static void begin_round(struct rf_reconciler_thread *thread, uint64_t now_ns)
 /* Returns false if memory ran out, for some groups or for the whole catalog. */
 static bool commit(struct rf_reconciler_thread *thread)
 {
-    struct rf_error err = {0};
-    struct rf_catalog *catalog = NULL;
+    struct rf_error err = {};
+    struct rf_catalog *catalog = nullptr;
     const struct rf_log *log = &thread->reconciler.log;
     int ret = rf_reconciler_prepare_commit(&thread->reconciler)
                   ? rf_member_table_commit(thread->reconciler.table, &catalog, &err)
@@ -428,7 +428,7 @@ static bool commit(struct rf_reconciler_thread *thread)
         thread->retry_groups_at_ns = rf_clock_ns() + RETRY_INTERVAL_MS * RF_MS;
     }
     thread->is_commit_wanted = ret != 0;
-    if (catalog == NULL) {
+    if (catalog == nullptr) {
         return ret == 0;
     }
     rf_log(log, RF_LOG_DEBUG,
@@ -478,21 +478,21 @@ static void *run_job(void *context)
     rf_ring_job_run(builder->job);
     atomic_store(&builder->is_done, true);
     rf_loop_wake(builder->loop);
-    return NULL;
+    return nullptr;
 }
 
 static void begin_job(struct rf_reconciler_thread *thread, struct builder *builder)
 {
     const uint64_t now_ns = rf_clock_ns();
-    if (builder->job != NULL || now_ns < thread->job_at_ns) {
+    if (builder->job != nullptr || now_ns < thread->job_at_ns) {
         return;
     }
     builder->job = rf_ring_job_take(thread->reconciler.table, now_ns);
-    if (builder->job == NULL) {
+    if (builder->job == nullptr) {
         return;
     }
     builder->loop = &thread->loop;
-    builder->has_thread = pthread_create(&builder->thread, NULL, run_job, builder) == 0;
+    builder->has_thread = pthread_create(&builder->thread, nullptr, run_job, builder) == 0;
     if (builder->has_thread) {
         (void)pthread_setname_np(builder->thread, "rf-ring-build"); /* only for diagnostics */
     } else {
@@ -507,15 +507,15 @@ static void end_job(struct rf_reconciler_thread *thread, struct builder *builder
         return;
     }
     if (builder->has_thread) {
-        int ret = pthread_join(builder->thread, NULL);
+        int ret = pthread_join(builder->thread, nullptr);
         RF_ASSERT(ret == 0);
     }
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (rf_ring_job_end(thread->reconciler.table, builder->job, rf_clock_ns(), &err) < 0) {
         log_failure(thread, "incomplete", &err);
         thread->job_at_ns = rf_clock_ns() + RETRY_INTERVAL_MS * RF_MS;
     }
-    builder->job = NULL;
+    builder->job = nullptr;
     thread->is_commit_wanted = true;
 }
 
@@ -536,7 +536,8 @@ static void update_rings(struct rf_reconciler_thread *thread)
     }
     for (size_t i = 0; i < BUILDERS_COUNT; i++) {
         begin_job(thread, &thread->builders[i]);
-        thread->rings.is_waiting |= thread->builders[i].job != NULL; /* another job may lack room */
+        thread->rings.is_waiting |=
+            thread->builders[i].job != nullptr; /* another job may lack room */
     }
 }
 
@@ -631,7 +632,7 @@ static void *run(void *context)
         rf_loop_wait(&thread->loop, fds, 1 + (size_t)thread->inputs_count,
                      rf_earlier(next_ns, rf_clock_ns() + wait_ms * RF_MS));
     }
-    return NULL;
+    return nullptr;
 }
 
 int rf_reconciler_thread_new(struct rf_placement_spec default_spec, size_t rings_size_max,
@@ -644,8 +645,9 @@ int rf_reconciler_thread_new(struct rf_placement_spec default_spec, size_t rings
     memset(thread, 0, sizeof(*thread));
     thread->reconciler.log = *log;
     thread->reconciler.default_spec = default_spec;
-    (void)pthread_mutex_init(&thread->notify_lock, NULL); /* cannot fail with default attributes */
-    struct rf_catalog *first = NULL;
+    (void)pthread_mutex_init(&thread->notify_lock,
+                             nullptr); /* cannot fail with default attributes */
+    struct rf_catalog *first = nullptr;
     int ret = rf_loop_open(&thread->loop, err);
     if (ret < 0) {
         goto fail;
@@ -664,7 +666,7 @@ int rf_reconciler_thread_new(struct rf_placement_spec default_spec, size_t rings
     if (ret < 0) {
         goto fail;
     }
-    RF_ASSERT(first != NULL);
+    RF_ASSERT(first != nullptr);
     thread->status = rf_status_snapshot_new();
     thread->transitions = rf_transitions_new(log);
     rf_publisher_init(&thread->publisher, &first->published);
@@ -774,7 +776,7 @@ void rf_reconciler_thread_stop(struct rf_reconciler_thread *thread)
 
 void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
 {
-    if (thread == NULL) {
+    if (thread == nullptr) {
         return;
     }
     rf_reconciler_thread_stop(thread);
@@ -783,7 +785,7 @@ void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
     bool is_building = false;
     for (size_t i = 0; i < BUILDERS_COUNT; i++) {
         end_job(thread, &thread->builders[i]);
-        if (thread->builders[i].job != NULL) {
+        if (thread->builders[i].job != nullptr) {
             (void)pthread_detach(thread->builders[i].thread); /* not joined, so it cannot fail */
             is_building = true;
         }

@@ -75,24 +75,24 @@ static const struct rf_member *find_running(const struct rf_lease_writes *writes
 {
     const struct rf_group *group = find_group(writes, lease->member.group);
     const struct rf_member *member =
-        group == NULL
-            ? NULL
+        group == nullptr
+            ? nullptr
             : rf_group_member(rf_group_oldest_for_lookups(group), rf_slice_text(lease->member.id));
-    return member != NULL && rf_member_state_is_running(member->state) ? member : NULL;
+    return member != nullptr && rf_member_state_is_running(member->state) ? member : nullptr;
 }
 
 static bool belongs_to_gossip(const struct rf_lease_writes *writes, const struct rf_lease *lease)
 {
     const struct rf_member *member = find_running(writes, lease);
-    return member != NULL && member->source == RF_MEMBER_GOSSIP;
+    return member != nullptr && member->source == RF_MEMBER_GOSSIP;
 }
 
 static struct rf_placement_spec vote_of(const struct rf_lease_writes *writes,
                                         const struct rf_lease *lease)
 {
-    struct rf_placement_spec vote = {0};
-    if (lease->member.placement == NULL ||
-        rf_placement_spec_parse(lease->member.placement, &vote, NULL) < 0) {
+    struct rf_placement_spec vote = {};
+    if (lease->member.placement == nullptr ||
+        rf_placement_spec_parse(lease->member.placement, &vote, nullptr) < 0) {
         return published(writes)->default_spec;
     }
     return vote;
@@ -168,14 +168,14 @@ static bool is_overdue(const struct rf_lease_writes *writes, const struct rf_pen
 {
     const struct rf_lease_request *request = &write->request;
     const struct rf_group *group = find_group(writes, rf_lease_request_group(request));
-    if (group == NULL || !group->is_overdue || write->result.code != 0) {
+    if (group == nullptr || !group->is_overdue || write->result.code != 0) {
         return false;
     }
     if (request->op == RF_LEASE_MARK) {
         return true;
     }
     /* The write may repeat one that has failed in this way. */
-    const bool is_shown = find_running(writes, &request->lease) != NULL;
+    const bool is_shown = find_running(writes, &request->lease) != nullptr;
     return request->op == RF_LEASE_DELETE ? is_shown : !is_shown && !write->is_renewal;
 }
 
@@ -185,8 +185,8 @@ static bool is_renewal(const struct rf_lease_writes *writes, const struct rf_mem
 {
     const struct rf_group *group = find_group(writes, put->group);
     const struct rf_member *listed =
-        group == NULL ? NULL : rf_group_member(group, rf_slice_text(put->id));
-    return listed != NULL && rf_member_state_is_running(listed->state) &&
+        group == nullptr ? nullptr : rf_group_member(group, rf_slice_text(put->id));
+    return listed != nullptr && rf_member_state_is_running(listed->state) &&
            !rf_member_table_has_failed_ring(writes->reconciler->table, put->group);
 }
 
@@ -243,7 +243,7 @@ static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *writ
         /* No majority of the registries has confirmed the write. The result may hold a conflict
          * error (-EEXIST), which may be based on outdated leases, so clear the error. The client
          * sees that the write is unconfirmed, and sends it to another registry too. */
-        write->result = (struct rf_error){0};
+        write->result = (struct rf_error){};
     } else if (write->result.code == 0 && write->request.op != RF_LEASE_DELETE && !is_mark &&
                belongs_to_gossip(writes, &write->request.lease)) {
         (void)rf_error_set(&write->result, -EEXIST,
@@ -259,7 +259,7 @@ static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *writ
 static bool may_write(const struct rf_token *token, enum rf_lease_op op, const char *group)
 {
     const enum rf_grant grant = op == RF_LEASE_MARK ? RF_GRANT_OPERATE : RF_GRANT_REGISTER;
-    return token != NULL && rf_patterns_match(token->patterns[grant], rf_slice_text(group));
+    return token != nullptr && rf_patterns_match(token->patterns[grant], rf_slice_text(group));
 }
 
 static uint32_t count_points_in(struct rf_placement_spec spec, enum rf_member_source source,
@@ -277,8 +277,9 @@ static uint32_t count_points_in(struct rf_placement_spec spec, enum rf_member_so
         return member.weight;
     }
     uint32_t points;
-    return rf_placement_spec_count_points(spec, &member, 1, &points, NULL) == 0 ? points
-                                                                                : RF_REPLICAS_MAX;
+    return rf_placement_spec_count_points(spec, &member, 1, &points, nullptr) == 0
+               ? points
+               : RF_REPLICAS_MAX;
 }
 
 /* Returns how many ring points are charged to the quota of the member's token. The number depends
@@ -290,7 +291,7 @@ static uint32_t count_points(const struct rf_lease_writes *writes, const struct 
     const enum rf_member_source source = rf_lease_backend(writes->shared)->source;
     const struct rf_group *group = find_group(writes, lease->member.group);
     const uint32_t voted = count_points_in(vote_of(writes, lease), source, lease);
-    const uint32_t present = group != NULL ? count_points_in(group->spec, source, lease) : 0;
+    const uint32_t present = group != nullptr ? count_points_in(group->spec, source, lease) : 0;
     return voted > present ? voted : present;
 }
 
@@ -300,14 +301,14 @@ static int authorize(const struct rf_lease_writes *writes, struct rf_lease_order
 {
     struct rf_pending_write *write = order->write;
     const bool is_admin = write->client.ip_size == 0;
-    if (writes->tokens == NULL || (is_admin && order->request.op == RF_LEASE_MARK)) {
+    if (writes->tokens == nullptr || (is_admin && order->request.op == RF_LEASE_MARK)) {
         return 0;
     }
     const struct rf_token *token = write->has_token
                                        ? rf_tokens_find(writes->tokens, write->token_hash)
                                        : rf_tokens_anonymous(writes->tokens);
     if (!may_write(token, order->request.op, rf_lease_request_group(&order->request))) {
-        return rf_error_set(&write->result, token == NULL ? RF_EAUTH : -EACCES,
+        return rf_error_set(&write->result, token == nullptr ? RF_EAUTH : -EACCES,
                             "the token or its grant has just been revoked; ask for a new one");
     }
     order->token = token->name;
@@ -328,7 +329,7 @@ static void log_mark(const struct rf_log *log, const struct rf_mark *mark, const
     const bool has_id = mark->id[0] != '\0';
     rf_log(log, RF_LOG_INFO, "%s_%s token=%s from=%s group=%s%s%s%s",
            rf_mark_kind_names[mark->kind], mark->is_lifted ? "lifted" : "set",
-           token != NULL ? token : "-", from, RF_QUOTED(mark->group), has_id ? " id=" : "",
+           token != nullptr ? token : "-", from, RF_QUOTED(mark->group), has_id ? " id=" : "",
            has_id ? RF_QUOTED(mark->id) : "", detail);
 }
 
@@ -358,12 +359,12 @@ static void log_write(struct rf_lease_writes *writes, const struct rf_lease_orde
     } else if (request->op == RF_LEASE_MARK && write->result.code == 0) {
         log_mark(&writes->shared->log, &request->mark, token,
                  write->client.ip_size == 0 ? "admin" : rf_address_format(&write->client, from));
-    } else if (write->lease_result.is_changed && token != NULL) {
+    } else if (write->lease_result.is_changed && token != nullptr) {
         rf_log(&writes->shared->log, RF_LOG_INFO, "%s token=%s from=%s group=%s id=%s addr=%s",
                request->op == RF_LEASE_DELETE ? "lease_deleted" : "lease_written", token,
                rf_address_format(&write->client, from), RF_QUOTED(request->lease.member.group),
                RF_QUOTED(request->lease.member.id),
-               request->lease.member.addr != NULL ? RF_QUOTED(request->lease.member.addr) : "-");
+               request->lease.member.addr != nullptr ? RF_QUOTED(request->lease.member.addr) : "-");
     }
 }
 
@@ -386,7 +387,7 @@ struct reload {
 static bool is_revoked(void *context, const char *token, const char *group)
 {
     struct reload *reload = context;
-    if (reload->after == NULL) {
+    if (reload->after == nullptr) {
         /* This registry no longer requires tokens. Do not treat that as the removal of every token:
          * other registries may still use the tokens, so their leases must stay. */
         return false;
@@ -395,7 +396,7 @@ static bool is_revoked(void *context, const char *token, const char *group)
     const struct rf_token *after = rf_tokens_named(reload->after, token);
     const bool is_so =
         !may_write(after, RF_LEASE_PUT, group) ||
-        (before != NULL && memcmp(before->hash, after->hash, sizeof(after->hash)) != 0);
+        (before != nullptr && memcmp(before->hash, after->hash, sizeof(after->hash)) != 0);
     if (is_so && reload->token[0] == '\0') {
         (void)rf_text_quote(token, reload->token);
         (void)rf_text_quote(group, reload->group);
@@ -425,7 +426,7 @@ static size_t revoke_in_slices(struct rf_lease_backend *backend, struct reload *
  * token that this one has never allowed. */
 static void set_tokens(struct rf_lease_writes *writes, const struct rf_tokens *tokens)
 {
-    struct reload reload = {.before = writes->tokens != NULL ? writes->tokens : tokens,
+    struct reload reload = {.before = writes->tokens != nullptr ? writes->tokens : tokens,
                             .after = tokens};
     writes->tokens = tokens;
     size_t count = 0;
@@ -466,7 +467,7 @@ static int admit_mark(const struct rf_lease_writes *writes, const struct rf_grou
                             "weights, pins and rebalancing need regfast on every registry, but a "
                             "Go registry is alive; replace it first");
     }
-    if (mark->kind == RF_MARK_PIN && group != NULL && group->spec.placement != RF_PLACEMENT_V2) {
+    if (mark->kind == RF_MARK_PIN && group != nullptr && group->spec.placement != RF_PLACEMENT_V2) {
         return rf_error_set(err, -EISCONN,
                             "group %s has the placement %s, but only v2 has pins; use regfast "
                             "weight, or change the placement",
@@ -474,7 +475,7 @@ static int admit_mark(const struct rf_lease_writes *writes, const struct rf_grou
     }
     const struct rf_member_table *table = writes->reconciler->table;
     const struct rf_member *present = rf_member_table_find(table, mark->group, mark->id);
-    if (mark->kind != RF_MARK_WEIGHT || present == NULL) {
+    if (mark->kind != RF_MARK_WEIGHT || present == nullptr) {
         return 0;
     }
     struct rf_member member =
@@ -500,13 +501,13 @@ static bool execute_mark(struct rf_lease_writes *writes, struct rf_lease_order *
     const bool is_external = rf_source_is_external(backend->source);
     const struct rf_mark *mark = &request->mark;
     const struct rf_group *group = find_group(writes, mark->group);
-    const bool is_in_backend = is_external && group != NULL && group->source == backend->source;
+    const bool is_in_backend = is_external && group != nullptr && group->source == backend->source;
     if (admit_mark(writes, group, mark, &write->result) < 0) {
         return false;
     }
     const struct rf_mark *own = rf_leases_find_mark(writes->shared->leases, mark);
     int code = RF_ENOTFOUND;
-    if (!is_in_backend || (mark->is_lifted && own != NULL && !own->is_lifted)) {
+    if (!is_in_backend || (mark->is_lifted && own != nullptr && !own->is_lifted)) {
         code = rf_lease_marks_execute(writes->shared->marks, published(writes), request,
                                       &write->version, &write->result);
         write->marks_version = rf_leases_marks_version(writes->shared->leases);
@@ -514,7 +515,7 @@ static bool execute_mark(struct rf_lease_writes *writes, struct rf_lease_order *
     }
     if (is_external && (code == 0 || code == RF_ENOTFOUND)) {
         request->is_forced |= code == 0;
-        if (group == NULL || is_in_backend) {
+        if (group == nullptr || is_in_backend) {
             return backend->submit(backend, order);
         }
         if (mark->is_lifted) {
@@ -532,7 +533,7 @@ static void warn_of_new_address(struct rf_lease_writes *writes,
                                 const struct rf_lease_request *request)
 {
     const struct rf_member *member = find_running(writes, &request->lease);
-    if (member != NULL && request->lease.member.instance != 0 &&
+    if (member != nullptr && request->lease.member.instance != 0 &&
         member->instance == request->lease.member.instance &&
         strcmp(member->addr, request->lease.member.addr) != 0 &&
         rf_log_admit(&writes->address_log, rf_clock_ns(), 1, WARNING_INTERVAL_S)) {
@@ -555,7 +556,7 @@ static uint64_t find_reweighted(const struct rf_lease_writes *writes,
     }
     const struct rf_member *listed =
         rf_member_table_find(writes->reconciler->table, put->group, put->id);
-    const bool is_so = listed != NULL && rf_member_state_is_active(listed->state) &&
+    const bool is_so = listed != nullptr && rf_member_state_is_active(listed->state) &&
                        listed->weight != put->weight && strcmp(listed->addr, put->addr) == 0;
     return is_so ? listed->instance : 0;
 }
@@ -565,11 +566,11 @@ static void refuse_load_fields(struct rf_lease_writes *writes, struct rf_lease_o
 {
     struct rf_member *member = &order->request.lease.member;
     if (!writes->shared->has_go_registry ||
-        (member->load == 0 && member->disabled_points == NULL)) {
+        (member->load == 0 && member->disabled_points == nullptr)) {
         return;
     }
     member->load = 0;
-    member->disabled_points = NULL;
+    member->disabled_points = nullptr;
     order->is_reduced = true;
     if (rf_log_admit(&writes->load_log, rf_clock_ns(), 1, REFUSAL_INTERVAL_S)) {
         rf_log(
@@ -592,7 +593,7 @@ static bool execute_lease(struct rf_lease_writes *writes, struct rf_lease_order 
                             &order->write->result) < 0) {
             return false;
         }
-        lease->points = lease->token != NULL ? count_points(writes, lease) : 0;
+        lease->points = lease->token != nullptr ? count_points(writes, lease) : 0;
         order->group = find_group(writes, lease->member.group);
         order->admit = admit;
         order->admit_first = admit_first;
@@ -643,7 +644,7 @@ static bool process(struct rf_lease_writes *writes, struct rf_pending_write *wri
         return has_changes;
     }
     write->executed_ns = rf_clock_ns();
-    write->ring_wait = (struct rf_ring_wait){0};
+    write->ring_wait = (struct rf_ring_wait){};
     rf_list_append(&writes->waiting, &write->link);
     atomic_store(&writes->shared->has_waiting_writes, true);
     writes->wakes_streams = true;
@@ -652,16 +653,16 @@ static bool process(struct rf_lease_writes *writes, struct rf_pending_write *wri
 
 bool rf_lease_writes_execute(struct rf_lease_writes *writes)
 {
-    if (writes->taken.first == NULL) {
+    if (writes->taken.first == nullptr) {
         rf_write_queue_take(&writes->queue, &writes->taken);
     }
-    if (writes->taken.first == NULL) {
+    if (writes->taken.first == nullptr) {
         return false;
     }
     (void)rf_lease_lock(writes->shared);
     for (int i = 0; i < WRITES_PER_LOCK_MAX; i++) {
         struct rf_pending_write *write = rf_pending_write_pop(&writes->taken);
-        if (write == NULL || process(writes, write)) {
+        if (write == nullptr || process(writes, write)) {
             break;
         }
     }
@@ -678,22 +679,23 @@ void rf_lease_writes_flush(struct rf_lease_writes *writes)
         rf_lease_wake(writes->shared, RF_THREAD_CHECKS);
     }
     writes->wakes_streams = writes->wakes_checks = false;
-    for (struct rf_pending_write *write; (write = rf_pending_write_pop(&writes->done)) != NULL;) {
+    for (struct rf_pending_write *write;
+         (write = rf_pending_write_pop(&writes->done)) != nullptr;) {
         rf_pending_write_complete(write);
     }
 }
 
 uint64_t rf_lease_writes_review(struct rf_lease_writes *writes)
 {
-    if (writes->waiting.first == NULL) {
+    if (writes->waiting.first == nullptr) {
         return UINT64_MAX;
     }
     (void)rf_lease_lock(writes->shared);
     const uint64_t now_ns = rf_clock_ns();
     uint64_t next_ns = UINT64_MAX;
     struct rf_list before = writes->waiting;
-    writes->waiting = (struct rf_list){0};
-    for (struct rf_pending_write *write; (write = rf_pending_write_pop(&before)) != NULL;) {
+    writes->waiting = (struct rf_list){};
+    for (struct rf_pending_write *write; (write = rf_pending_write_pop(&before)) != nullptr;) {
         if (write->ring_wait.version == 0) {
             write->ring_wait.is_committed = !is_deferred(writes, write);
         }
@@ -707,7 +709,7 @@ uint64_t rf_lease_writes_review(struct rf_lease_writes *writes)
             next_ns = rf_earlier(next_ns, is_shown ? end_ns : write->ring_wait.end_ns);
         }
     }
-    atomic_store(&writes->shared->has_waiting_writes, writes->waiting.first != NULL);
+    atomic_store(&writes->shared->has_waiting_writes, writes->waiting.first != nullptr);
     rf_lease_unlock(writes->shared);
     rf_lease_writes_flush(writes);
     return next_ns;
@@ -739,13 +741,13 @@ struct rf_write_queue *rf_lease_writes_queue(struct rf_lease_writes *writes)
 
 void rf_lease_writes_free(struct rf_lease_writes *writes)
 {
-    if (writes == NULL) {
+    if (writes == nullptr) {
         return;
     }
     rf_write_queue_take(&writes->queue, &writes->taken);
     struct rf_list *const lists[] = {&writes->taken, &writes->waiting};
     for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
-        for (struct rf_pending_write *write; (write = rf_pending_write_pop(lists[i])) != NULL;) {
+        for (struct rf_pending_write *write; (write = rf_pending_write_pop(lists[i])) != nullptr;) {
             (void)rf_error_set(&write->result, -ESHUTDOWN, "this registry is shutting down");
             rf_pending_write_complete(write);
         }

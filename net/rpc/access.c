@@ -10,7 +10,7 @@ static const struct rf_token *authenticate(const struct rf_rpc *call,
 {
     const struct rf_slice header = rf_rpc_header(call, "authorization");
     if (header.size == 0) {
-        return NULL;
+        return nullptr;
     }
     const struct rf_slice value = rf_scan_trim(header);
     struct rf_slice rest = value;
@@ -19,7 +19,7 @@ static const struct rf_token *authenticate(const struct rf_rpc *call,
     }
     return rf_scan_is_nocase(rf_scan_until(&rest, ' '), "Bearer")
                ? rf_authenticate(context, rf_scan_trim(rest))
-               : NULL;
+               : nullptr;
 }
 
 static int authorize_page(const struct rf_rpc *call, const struct rf_service_context *context,
@@ -33,18 +33,18 @@ static int authorize_page(const struct rf_rpc *call, const struct rf_service_con
         return 0;
     }
     /* A web page cannot send TE, and the authority of a gRPC channel need not be a host name. */
-    if (rf_rpc_is_grpc(call) && rf_rpc_header(call, "te").data != NULL) {
+    if (rf_rpc_is_grpc(call) && rf_rpc_header(call, "te").data != nullptr) {
         return 0;
     }
     return rf_authorize_page(context, call->token, access, rf_rpc_header(call, "host"),
-                             is_write ? rf_rpc_header(call, "origin") : (struct rf_slice){0}, err);
+                             is_write ? rf_rpc_header(call, "origin") : (struct rf_slice){}, err);
 }
 
 bool rf_rpc_authorize(struct rf_rpc *call, const struct rf_service_context *context,
                       enum rf_access access, struct rf_slice group)
 {
     const bool is_first = !call->is_authenticated;
-    if (is_first && context->authorizer != NULL) {
+    if (is_first && context->authorizer != nullptr) {
         call->token = authenticate(call, context);
     }
     call->is_authenticated = true;
@@ -58,7 +58,7 @@ bool rf_rpc_authorize(struct rf_rpc *call, const struct rf_service_context *cont
         return false;
     }
     rf_note_access(call->client_state, call->token, access);
-    if (is_first && context->authorizer != NULL) {
+    if (is_first && context->authorizer != nullptr) {
         call->request.is_body_limited = access <= RF_ACCESS_PUBLIC;
         rf_count_insecure(context, call->token, access, 1);
     }

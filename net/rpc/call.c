@@ -104,11 +104,11 @@ void rf_rpc_fini(struct rf_rpc *call)
     const bool is_cancelled = call->reply.status == 0 && call->reply.code == RF_CODE_OK;
     rf_requests_count(&call->counters->requests, rf_rpc_is_grpc(call) ? RF_VIA_GRPC : RF_VIA_HTTP,
                       call->method, is_cancelled ? RF_CODE_CANCELLED : call->reply.code, 1);
-    if (call->watch != NULL) {
+    if (call->watch != nullptr) {
         rf_watch_end(call->watches, call->watch);
         rf_buffer_pool_refund(call->request.head.pool, RF_RPC_WATCH_SIZE);
     }
-    if (call->state_fini != NULL) {
+    if (call->state_fini != nullptr) {
         call->state_fini(call->state);
     }
     free(call->state);
@@ -121,11 +121,11 @@ void rf_rpc_fini(struct rf_rpc *call)
 
 void *rf_rpc_state(struct rf_rpc *call, size_t size, void (*fini)(void *state))
 {
-    if (call->state == NULL) {
+    if (call->state == nullptr) {
         call->state = calloc(1, size);
-        if (call->state == NULL) {
+        if (call->state == nullptr) {
             rf_rpc_fail_memory(call);
-            return NULL;
+            return nullptr;
         }
         call->state_fini = fini;
     }
@@ -150,8 +150,8 @@ static bool add_record(struct rf_writer *head, struct rf_slice name, struct rf_s
 {
     const size_t size = RECORD_HEAD_SIZE + name.size + value.size;
     uint8_t *record =
-        rf_writer_size(head) + size <= RECORDS_SIZE_MAX ? rf_writer_extend(head, size) : NULL;
-    if (record == NULL) {
+        rf_writer_size(head) + size <= RECORDS_SIZE_MAX ? rf_writer_extend(head, size) : nullptr;
+    if (record == nullptr) {
         head->has_failed = true;
         return false;
     }
@@ -213,7 +213,7 @@ struct rf_slice rf_rpc_next_header(const struct rf_rpc *call, const char *name, 
             return value;
         }
     }
-    return (struct rf_slice){0};
+    return (struct rf_slice){};
 }
 
 struct rf_slice rf_rpc_header(const struct rf_rpc *call, const char *name)
@@ -255,7 +255,7 @@ unsigned rf_rpc_accept_quality(const struct rf_rpc *call, const char *type)
                 return read_quality(range);
             }
         }
-    } while (value.data != NULL);
+    } while (value.data != nullptr);
     return 0;
 }
 
@@ -323,7 +323,7 @@ size_t rf_rpc_take_unsent(struct rf_rpc *call, void *out, size_t size)
         memcpy(out, shared->data + shared->end - reply->shared_size, size - own_size);
         reply->shared_size -= size - own_size;
     }
-    if (reply->shared != NULL && rf_rpc_unsent_size(call) == 0) {
+    if (reply->shared != nullptr && rf_rpc_unsent_size(call) == 0) {
         rf_rpc_discard_unsent(call);
     }
     return (size - own_size) / RF_RPC_COPIED_PER_WORK;
@@ -333,7 +333,7 @@ void rf_rpc_discard_unsent(struct rf_rpc *call)
 {
     rf_writer_clear(&call->reply.body);
     rf_body_release(call->reply.shared);
-    call->reply.shared = NULL;
+    call->reply.shared = nullptr;
     call->reply.shared_size = 0;
 }
 
@@ -355,7 +355,7 @@ struct rf_writer *rf_rpc_reply_events(struct rf_rpc *call)
 void rf_rpc_set_reply_header(struct rf_rpc *call, const char *name, const char *value)
 {
     struct rf_rpc_field *field = call->reply.extra;
-    while (field->name != NULL && strcmp(field->name, name) != 0) {
+    while (field->name != nullptr && strcmp(field->name, name) != 0) {
         field++;
         RF_ASSERT(field < call->reply.extra + RF_RPC_EXTRA_FIELDS_MAX);
     }
@@ -366,10 +366,10 @@ void rf_rpc_fields(const struct rf_rpc *call, struct rf_rpc_fields *ret_fields)
 {
     const struct rf_rpc_reply *reply = &call->reply;
     struct rf_rpc_field *next = ret_fields->list;
-    if (reply->type != NULL) {
+    if (reply->type != nullptr) {
         *next++ = (struct rf_rpc_field){"Content-Type", reply->type};
     }
-    if (reply->type != NULL && reply->is_complete && !rf_rpc_is_grpc(call)) {
+    if (reply->type != nullptr && reply->is_complete && !rf_rpc_is_grpc(call)) {
         (void)rf_decimal(ret_fields->length, rf_rpc_unsent_size(call));
         *next++ = (struct rf_rpc_field){"Content-Length", ret_fields->length};
     }
@@ -386,7 +386,7 @@ void rf_rpc_fields(const struct rf_rpc *call, struct rf_rpc_fields *ret_fields)
             (struct rf_rpc_field){"regfast-stale", mark == RF_REPLY_MARK_ALONE ? "alone" : "1"};
     }
     size_t extra_size = 0;
-    for (size_t i = 0; i < RF_RPC_EXTRA_FIELDS_MAX && reply->extra[i].name != NULL; i++) {
+    for (size_t i = 0; i < RF_RPC_EXTRA_FIELDS_MAX && reply->extra[i].name != nullptr; i++) {
         extra_size += strlen(reply->extra[i].name) + strlen(reply->extra[i].value);
         *next++ = reply->extra[i];
     }

@@ -209,7 +209,7 @@ void rf_rpc_discard_unsent(struct rf_rpc *call);
 /* Whether the call waits for an encoder thread to finish the shared body of its reply. */
 static inline bool rf_rpc_awaits_body(const struct rf_rpc *call)
 {
-    return call->wait.client != NULL;
+    return call->wait.client != nullptr;
 }
 
 /* The headers of a reply, with storage for their values. */

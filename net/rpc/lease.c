@@ -44,7 +44,7 @@ static void resume(struct rf_rpc *call, const struct rf_service_context *context
     }
     reply(call, &lease->pending->request, &step, lease->encode);
     fini(lease); /* a write that has timed out must not be executed while the reply is sent */
-    lease->pending = NULL;
+    lease->pending = nullptr;
 }
 
 /* The gRPC deadline in milliseconds, rounded up; 0 if there is none or it is very long. */
@@ -55,7 +55,7 @@ static uint32_t timeout_ms_of(const struct rf_rpc *call)
         uint64_t ns;
     } units[] = {{"n", 1}, {"u", 1000}, {"m", 1000000}, {"S", 1000000000}, {"M", 60000000000}};
     struct rf_slice text =
-        rf_rpc_is_grpc(call) ? rf_rpc_header(call, "grpc-timeout") : (struct rf_slice){0};
+        rf_rpc_is_grpc(call) ? rf_rpc_header(call, "grpc-timeout") : (struct rf_slice){};
     uint64_t count;
     if (text.size == 0 || !rf_scan_number(&text, 10, &count) || count > 99999999) {
         return 0;
@@ -82,11 +82,11 @@ void rf_rpc_run_lease(struct rf_rpc *call, const struct rf_service_context *cont
         return;
     }
     struct lease_call *lease = rf_rpc_state(call, sizeof(*lease), fini);
-    if (lease == NULL) {
+    if (lease == nullptr) {
         return;
     }
     *lease = (struct lease_call){.writes = context->writes, .encode = encode};
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (rf_service_start_lease(context, &caller, request, &lease->pending, &err) < 0) {
         rf_rpc_fail_error(call, &err);
         return;

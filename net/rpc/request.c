@@ -14,18 +14,18 @@ bool rf_request_init(struct rf_request *request, struct rf_rpc *call,
     request->call = call;
     request->context = context;
     request->query = target;
-    request->appended_uri = (struct rf_slice){0};
+    request->appended_uri = (struct rf_slice){};
     request->params_count = 0;
-    request->decoded = NULL;
+    request->decoded = nullptr;
     request->memory = (struct rf_writer){.pool = context->pool};
     request->path = rf_scan_until(&request->query, '?');
-    if (memchr(target.data, '%', target.size) == NULL &&
+    if (memchr(target.data, '%', target.size) == nullptr &&
         (request->query.size == 0 ||
-         memchr(request->query.data, '+', request->query.size) == NULL)) {
+         memchr(request->query.data, '+', request->query.size) == nullptr)) {
         return true;
     }
     request->decoded = rf_writer_extend(&request->memory, target.size);
-    return request->decoded != NULL;
+    return request->decoded != nullptr;
 }
 
 void rf_request_fini(struct rf_request *request)
@@ -47,7 +47,7 @@ void rf_request_detach_uri(struct rf_request *request)
 static bool decode(const struct rf_request *request, struct rf_slice part, char plus,
                    struct rf_slice *ret_decoded)
 {
-    if (request->decoded == NULL) {
+    if (request->decoded == nullptr) {
         *ret_decoded = part;
         return true;
     }
@@ -59,8 +59,8 @@ static bool decode(const struct rf_request *request, struct rf_slice part, char 
 static bool decode_pair(const struct rf_request *request, struct rf_slice pair,
                         struct rf_slice *ret_name, struct rf_slice *ret_value)
 {
-    const char plus = request->appended_uri.data != NULL ? '+' : ' ';
-    return memchr(pair.data, ';', pair.size) == NULL &&
+    const char plus = request->appended_uri.data != nullptr ? '+' : ' ';
+    return memchr(pair.data, ';', pair.size) == nullptr &&
            decode(request, rf_scan_until(&pair, '='), plus, ret_name) &&
            decode(request, pair, plus, ret_value);
 }
@@ -69,7 +69,7 @@ struct rf_slice rf_request_malformed(const struct rf_request *request)
 {
     struct rf_slice name;
     struct rf_slice value;
-    for (size_t i = 0; request->decoded != NULL && i < request->params_count; i++) {
+    for (size_t i = 0; request->decoded != nullptr && i < request->params_count; i++) {
         if (!decode(request, request->params[i].value, '+', &value)) {
             return request->params[i].value;
         }
@@ -91,7 +91,7 @@ struct rf_slice rf_request_param(const struct rf_request *request, const char *n
         i++;
     }
     RF_ASSERT(i < request->params_count);
-    if (request->decoded == NULL) {
+    if (request->decoded == nullptr) {
         return request->params[i].value;
     }
     struct rf_slice value = rf_slice_text("");
@@ -118,12 +118,12 @@ bool rf_request_next_query(const struct rf_request *request, const char *name, s
 struct rf_slice rf_request_query(const struct rf_request *request, const char *name)
 {
     struct rf_slice value;
-    return rf_request_next_query(request, name, &(size_t){0}, &value) ? value : rf_slice_text("");
+    return rf_request_next_query(request, name, &(size_t){}, &value) ? value : rf_slice_text("");
 }
 
 bool rf_request_has_query(const struct rf_request *request, const char *name)
 {
-    return rf_request_next_query(request, name, &(size_t){0}, &(struct rf_slice){0});
+    return rf_request_next_query(request, name, &(size_t){}, &(struct rf_slice){});
 }
 
 /* Finds `name` in a list such as "a, b...". Sets *ret_bit to a bit for its position, or to 0 if it
@@ -146,7 +146,7 @@ bool rf_request_check_query(const struct rf_request *request, const char *names)
     for (struct rf_slice rest = request->query; rest.size > 0;) {
         const struct rf_slice pair = rf_scan_until(&rest, '&');
         struct rf_slice name;
-        if (pair.size == 0 || !decode_pair(request, pair, &name, &(struct rf_slice){0})) {
+        if (pair.size == 0 || !decode_pair(request, pair, &name, &(struct rf_slice){})) {
             continue;
         }
         uint64_t bit = 0;
@@ -185,7 +185,7 @@ json_t *rf_request_json(const struct rf_request *request, size_t flags, const ch
     if (has_too_many_values(rf_writer_data(body), rf_writer_size(body))) {
         rf_rpc_fail(request->call, RF_CODE_TOO_LARGE,
                     "the body has too many values; the limit is %d keys", RF_WIRE_KEYS_MAX);
-        return NULL;
+        return nullptr;
     }
     json_error_t error;
     json_t *json =
@@ -193,12 +193,12 @@ json_t *rf_request_json(const struct rf_request *request, size_t flags, const ch
     if (json_is_object(json)) {
         return json;
     }
-    char *excerpt = json == NULL ? strstr(error.text, " near '") : NULL;
-    if (excerpt != NULL && request->context->principal.is_admin) { /* it may be a gossip key */
+    char *excerpt = json == nullptr ? strstr(error.text, " near '") : nullptr;
+    if (excerpt != nullptr && request->context->principal.is_admin) { /* it may be a gossip key */
         *excerpt = '\0';
     }
     rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "the body must be JSON such as %s: %s",
-                example, json == NULL ? error.text : "it is an array");
+                example, json == nullptr ? error.text : "it is an array");
     json_decref(json);
-    return NULL;
+    return nullptr;
 }

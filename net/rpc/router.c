@@ -21,8 +21,8 @@ static bool matches(const char *pattern, struct rf_request *request)
             pattern++;
         }
         const bool is_rest = *pattern == '.';
-        const uint8_t *slash = is_rest ? NULL : memchr(at, '/', (size_t)(end - at));
-        const struct rf_slice value = rf_slice(at, (size_t)((slash != NULL ? slash : end) - at));
+        const uint8_t *slash = is_rest ? nullptr : memchr(at, '/', (size_t)(end - at));
+        const struct rf_slice value = rf_slice(at, (size_t)((slash != nullptr ? slash : end) - at));
         RF_ASSERT(request->params_count < RF_PATH_PARAMS_MAX);
         request->params[request->params_count++] =
             (struct rf_path_param){rf_slice(name, (size_t)(pattern - name)), value};
@@ -46,14 +46,14 @@ const struct rf_route *rf_router_match(const struct rf_route *routes, size_t cou
             return route;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct rf_slice group_of(const struct rf_route *route, const struct rf_request *request)
 {
     if (!rf_access_has_group(route->access) || (route->flags & RF_ROUTE_GROUP_IN_BODY) != 0 ||
-        request->context->authorizer == NULL) {
-        return (struct rf_slice){0};
+        request->context->authorizer == nullptr) {
+        return (struct rf_slice){};
     }
     return (route->flags & RF_ROUTE_GROUP_IN_QUERY) != 0 ? rf_request_query(request, "group")
                                                          : rf_request_param(request, "group");
@@ -80,16 +80,15 @@ void rf_router_run(const struct rf_route *route, const struct rf_request *reques
                          route->allowed.names, route->allowed.hint);
         return;
     }
-    const struct rf_slice malformed = (route->flags & RF_ROUTE_LEGACY) != 0
-                                          ? (struct rf_slice){0}
-                                          : rf_request_malformed(request);
+    const struct rf_slice malformed =
+        (route->flags & RF_ROUTE_LEGACY) != 0 ? (struct rf_slice){} : rf_request_malformed(request);
     if (malformed.size > 0) {
         rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT,
                     "%s is not percent-encoded: write %% as %%25, and ; as %%3B",
                     RF_SCAN_QUOTED(malformed));
         return;
     }
-    if (request->query.size > 0 && route->parameters != NULL &&
+    if (request->query.size > 0 && route->parameters != nullptr &&
         !rf_request_check_query(request, route->parameters)) {
         return;
     }

@@ -15,11 +15,11 @@ struct call_watch {
 void rf_rpcs_wake(struct rf_client_state *client_state, struct rf_watches *watches)
 {
     struct rf_watch *watch;
-    while ((watch = rf_watch_first_due(client_state)) != NULL) {
+    while ((watch = rf_watch_first_due(client_state)) != nullptr) {
         struct rf_rpc *call = ((struct call_watch *)watch)->call;
         RF_ASSERT(call->watch == watch);
         call->is_woken = true;
-        rf_watch_notified(watches, watch, NULL, false);
+        rf_watch_notified(watches, watch, nullptr, false);
     }
 }
 
@@ -64,13 +64,13 @@ static bool start_watch(struct rf_rpc *call, const struct rf_service_context *co
         return false;
     }
     /* A waiting call holds on to its buffers. */
-    struct call_watch *own = rf_buffer_pool_is_low(context->pool) ? NULL : malloc(sizeof(*own));
-    if (own == NULL || !rf_buffer_pool_charge(context->pool, RF_RPC_WATCH_SIZE)) {
+    struct call_watch *own = rf_buffer_pool_is_low(context->pool) ? nullptr : malloc(sizeof(*own));
+    if (own == nullptr || !rf_buffer_pool_charge(context->pool, RF_RPC_WATCH_SIZE)) {
         free(own);
         rf_rpc_fail_memory(call);
         return false;
     }
-    struct rf_error err = {0};
+    struct rf_error err = {};
     const int code = rf_watch_start(call->watches, call->client_state, &own->watch, name, &err);
     if (code < 0) {
         rf_buffer_pool_refund(context->pool, RF_RPC_WATCH_SIZE);
@@ -87,7 +87,7 @@ static bool start_watch(struct rf_rpc *call, const struct rf_service_context *co
 static void watch_group(struct rf_rpc *call, const struct rf_service_context *context,
                         struct rf_slice name, uint64_t wake_ns)
 {
-    if (call->watch != NULL || start_watch(call, context, name)) {
+    if (call->watch != nullptr || start_watch(call, context, name)) {
         const struct rf_group *group = rf_watch_group(call->watch, context->catalog);
         rf_watch_observed(call->watch, group);
         rf_watch_observed_state(call->watch,
@@ -111,7 +111,7 @@ static bool parse_since(struct rf_rpc *call, struct rf_slice since, struct rf_ve
 /* A header with a foreign version is not an error: the client gets the full reply. */
 static struct rf_version version_in_header(const struct rf_rpc *call, const char *name)
 {
-    struct rf_version version = {0};
+    struct rf_version version = {};
     const struct rf_slice value = rf_rpc_header(call, name);
     if (value.size > 0) {
         (void)rf_version_parse(value, &version);
@@ -134,7 +134,7 @@ static enum cached find_cached(const struct rf_rpc *call, uint64_t oldest,
 {
     size_t offset = 0;
     struct rf_slice list;
-    while ((list = rf_rpc_next_header(call, "if-none-match", &offset)).data != NULL) {
+    while ((list = rf_rpc_next_header(call, "if-none-match", &offset)).data != nullptr) {
         if (rf_scan_is(list, "*")) {
             return CACHED_ANY;
         }
@@ -175,10 +175,10 @@ bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *cont
     const struct rf_version version = {context->info->instance,
                                        rf_watched_version(context->catalog, name)};
     const struct rf_group *group =
-        for_owners ? rf_catalog_group(context->catalog, name.data, name.size) : NULL;
-    const uint64_t oldest = group != NULL ? group->owners_version : version.number;
+        for_owners ? rf_catalog_group(context->catalog, name.data, name.size) : nullptr;
+    const uint64_t oldest = group != nullptr ? group->owners_version : version.number;
     const enum cached cached = find_cached(call, oldest, version);
-    struct rf_version known = cached == CACHED_VERSION ? version : (struct rf_version){0};
+    struct rf_version known = cached == CACHED_VERSION ? version : (struct rf_version){};
     uint64_t wait_ns = 0;
     if (!parse_since(call, since, &known) || (wait.size > 0 && !parse_wait(call, wait, &wait_ns))) {
         return false;
@@ -211,12 +211,12 @@ static const struct rf_body *attach_update(struct rf_rpc *call,
     const struct rf_version version = {context->info->instance, group->version};
     if (cursor->has_sent && cursor->state == call->reply.state &&
         rf_version_is(cursor->version, version)) {
-        return NULL;
+        return nullptr;
     }
     struct rf_body_view view = rf_rpc_view(call, context, group);
     view.base = rf_service_delta_base(context, group, cursor->version);
     const struct rf_body *body = rf_rpc_attach_body(call, context, format, &view);
-    if (body != NULL) {
+    if (body != nullptr) {
         *cursor = (struct cursor){{view.instance, body->version}, true, view.state};
         call->is_behind = body->version != group->version;
         rf_counter_add(&context->counters->watch_pages, 1);
@@ -228,30 +228,30 @@ const struct rf_body *rf_rpc_follow(struct rf_rpc *call, const struct rf_service
                                     struct rf_slice name, struct rf_slice since,
                                     const struct rf_body_format *format)
 {
-    struct cursor *cursor = rf_rpc_state(call, sizeof(*cursor), NULL);
-    if (cursor == NULL) {
-        return NULL;
+    struct cursor *cursor = rf_rpc_state(call, sizeof(*cursor), nullptr);
+    if (cursor == nullptr) {
+        return nullptr;
     }
     if (!cursor->has_sent) { /* EventSource reconnects with the old URL and a newer header */
         cursor->version = version_in_header(call, "last-event-id");
     }
     if (cursor->version.instance == 0 && !parse_since(call, since, &cursor->version)) {
-        return NULL;
+        return nullptr;
     }
     /* If the group has vanished, heartbeats would confirm the members that the client has. */
     const bool has_members = cursor->has_sent && cursor->version.number != 0;
     if (!has_members && rf_service_is_awaited(context->catalog, name)) {
         watch_group(call, context, name, context->now_ns + RF_STREAM_POLL_MS * RF_MS);
-        return NULL;
+        return nullptr;
     }
     const struct rf_result found = rf_service_find(context->catalog, name, RF_NEED_MEMBERS);
     if (found.code != RF_CODE_OK && found.code != RF_CODE_NOT_FOUND) {
         rf_rpc_fail(call, found.code, "%s", found.message);
-        return NULL;
+        return nullptr;
     }
     call->reply.state = found.state;
     watch_group(call, context, name, context->now_ns + RF_STREAM_POLL_MS * RF_MS);
     static const struct rf_group empty; /* stands for a group that does not exist yet */
-    const struct rf_group *group = found.group != NULL ? found.group : &empty;
-    return call->reply.is_complete ? NULL : attach_update(call, context, group, format);
+    const struct rf_group *group = found.group != nullptr ? found.group : &empty;
+    return call->reply.is_complete ? nullptr : attach_update(call, context, group, format);
 }

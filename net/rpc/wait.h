@@ -24,7 +24,7 @@ static inline bool rf_rpc_is_due(const struct rf_rpc *call,
                               ? call->ring.wakes_count != context->ring_wakes_count
                               : context->is_stopping;
     return !call->reply.is_complete && rf_rpc_unsent_size(call) == 0 && !rf_rpc_awaits_body(call) &&
-           (call->is_woken || call->wait.body != NULL ||
+           (call->is_woken || call->wait.body != nullptr ||
             (call->wake_ns != 0 && (is_early || call->wake_ns <= context->now_ns)));
 }
 
@@ -33,8 +33,8 @@ static inline bool rf_rpc_is_due(const struct rf_rpc *call,
 static inline bool rf_rpc_is_idle(const struct rf_rpc *call,
                                   const struct rf_service_context *context)
 {
-    return call->watch != NULL && call->request.is_complete && !call->reply.is_complete &&
-           rf_rpc_unsent_size(call) == 0 && call->wait.body == NULL && !call->ring.is_waiting &&
+    return call->watch != nullptr && call->request.is_complete && !call->reply.is_complete &&
+           rf_rpc_unsent_size(call) == 0 && call->wait.body == nullptr && !call->ring.is_waiting &&
            !rf_rpc_is_due(call, context);
 }
 

@@ -74,7 +74,7 @@ static uint64_t value_of(const struct rf_connection *connection)
 {
     const struct rf_client_state *client_state = &connection->peer.client_state;
     const bool is_in_use = client_state->watches_count > 0 || rf_alarm_is_set(&connection->alarm);
-    return (uint64_t)(client_state->held_leases != NULL) << 63 | (uint64_t)is_in_use << 62 |
+    return (uint64_t)(client_state->held_leases != nullptr) << 63 | (uint64_t)is_in_use << 62 |
            connection->last_input_ns;
 }
 
@@ -102,7 +102,7 @@ static struct rf_connection *lowest_of_sample(struct rf_prefix_share *share)
 static bool evict(struct rf_worker *worker, enum rf_client_class client_class)
 {
     struct rf_prefix_share *share = rf_prefixes_largest(&worker->prefixes, client_class);
-    if (share == NULL) {
+    if (share == nullptr) {
         return false;
     }
     struct rf_connection *victim =
@@ -175,7 +175,7 @@ static struct class_load measure(struct rf_worker *worker, enum rf_client_class 
 /* Returns false if no worker can evict a connection of this class. */
 static bool request_eviction(struct rf_worker *worker, const struct class_load *load)
 {
-    if (load->evictor == NULL) {
+    if (load->evictor == nullptr) {
         return false;
     }
     if (load->evictor == worker) {

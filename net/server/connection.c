@@ -26,7 +26,7 @@ static void fail(struct rf_worker *worker, struct rf_connection *connection, int
         connection->peer.client_state.is_closed_by_client = true;
         rf_counter_add(&worker->counters.connections_closed_by_peer, 1);
     }
-    rf_connection_abort(worker, connection, NULL);
+    rf_connection_abort(worker, connection, nullptr);
 }
 
 void rf_connection_received(struct rf_worker *worker, struct rf_connection *connection,
@@ -51,7 +51,8 @@ void rf_connection_received(struct rf_worker *worker, struct rf_connection *conn
         if (connection->timer_kind == RF_TIMER_IDLE) {
             rf_connection_start_timer(worker, connection, RF_TIMER_IDLE);
         }
-        if (connection->tls != NULL || rf_connection_begins_tls(worker, connection, event->data)) {
+        if (connection->tls != nullptr ||
+            rf_connection_begins_tls(worker, connection, event->data)) {
             rf_connection_take_records(worker, connection, event->data, size);
         } else {
             rf_connection_take_input(worker, connection, event->data, size);
@@ -96,11 +97,11 @@ void rf_connection_sent(struct rf_worker *worker, struct rf_connection *connecti
         return;
     }
     struct rf_buffer *buffer = connection->sending;
-    RF_ASSERT(buffer != NULL && (size_t)result <= rf_buffer_used(buffer));
+    RF_ASSERT(buffer != nullptr && (size_t)result <= rf_buffer_used(buffer));
     buffer->begin += (uint32_t)result;
     rf_counter_add(&worker->counters.bytes_sent, (uint64_t)result);
     rf_connection_send_more(worker, connection, true);
-    if (connection->sending == NULL && !waits_for_turn(worker, connection)) {
+    if (connection->sending == nullptr && !waits_for_turn(worker, connection)) {
         resume_after_send(worker, connection);
     }
     rf_connection_mark_dirty(worker, connection);
@@ -113,11 +114,11 @@ static bool is_finished(const struct rf_worker *worker, struct rf_connection *co
     if (!(connection->is_peer_done || is_drained) || connection->phase >= RF_CONNECTION_BLOCKED) {
         return false;
     }
-    if (connection->protocol == NULL) {
-        const bool is_queued = connection->tls != NULL && connection->tls->handshake.is_queued;
+    if (connection->protocol == nullptr) {
+        const bool is_queued = connection->tls != nullptr && connection->tls->handshake.is_queued;
         return connection->is_peer_done || !(is_queued || rf_alarm_is_set(&connection->alarm));
     }
-    return connection->protocol->finish == NULL
+    return connection->protocol->finish == nullptr
                ? connection->is_peer_done
                : connection->protocol->finish(&connection->peer, is_drained);
 }
@@ -125,19 +126,20 @@ static bool is_finished(const struct rf_worker *worker, struct rf_connection *co
 void rf_connections_flush(struct rf_worker *worker)
 {
     struct rf_connection *connection;
-    while ((connection = RF_LIST_FIRST(&worker->dirty, struct rf_connection, in_dirty)) != NULL) {
+    while ((connection = RF_LIST_FIRST(&worker->dirty, struct rf_connection, in_dirty)) !=
+           nullptr) {
         rf_connection_check(connection);
         if (is_finished(worker, connection)) {
             rf_connection_begin_draining(worker, connection);
         }
         rf_list_set(&worker->dirty, &connection->in_dirty, false);
-        if (connection->sending == NULL && rf_connection_has_output(connection)) {
+        if (connection->sending == nullptr && rf_connection_has_output(connection)) {
             bool is_awaited = connection->phase != RF_CONNECTION_SERVING || worker->is_stopping ||
-                              connection->peer.client_state.due_watches.first != NULL;
+                              connection->peer.client_state.due_watches.first != nullptr;
             rf_connection_send_filled(worker, connection, is_awaited);
         }
-        if (connection->phase == RF_CONNECTION_DRAINING && connection->sending == NULL &&
-            connection->filling == NULL) {
+        if (connection->phase == RF_CONNECTION_DRAINING && connection->sending == nullptr &&
+            connection->filling == nullptr) {
             rf_connection_finish_draining(worker, connection);
         }
     }
@@ -158,7 +160,7 @@ uint64_t rf_connections_deadline_ns(const struct rf_worker *worker)
     deadline_ns = rf_earlier(deadline_ns, rf_alarms_deadline_ns(&worker->leases_ends));
     for (int i = 0; i < RF_TIMER_KINDS_COUNT; i++) {
         const struct rf_connection *next = first_of_timer(worker, i);
-        if (next != NULL && next->timer_deadline_ns < deadline_ns) {
+        if (next != nullptr && next->timer_deadline_ns < deadline_ns) {
             deadline_ns = next->timer_deadline_ns;
         }
     }
@@ -178,7 +180,7 @@ void rf_connections_wake(struct rf_worker *worker)
          i++) {
         struct rf_connection *connection =
             RF_CONTAINER(rf_alarms_take(&worker->alarms), struct rf_connection, alarm);
-        if (connection->phase == RF_CONNECTION_BLOCKED && connection->sending == NULL) {
+        if (connection->phase == RF_CONNECTION_BLOCKED && connection->sending == nullptr) {
             /* Its next turn. If a watch became due meanwhile, it must be queued again. */
             rf_watches_resume(&worker->watches, &connection->peer.client_state);
             resume_after_send(worker, connection);
@@ -229,7 +231,7 @@ static void close_partial_requests(struct rf_worker *worker)
     worker->partial_scan_ns = worker->now_ns + (uint64_t)RF_PARTIAL_SCAN_MS * RF_MS;
     for (struct rf_connection *connection =
              RF_LIST_FIRST(&worker->all, struct rf_connection, in_all);
-         connection != NULL && rf_buffer_pool_is_critical(&worker->pool);
+         connection != nullptr && rf_buffer_pool_is_critical(&worker->pool);
          connection = RF_LIST_NEXT(connection, struct rf_connection, in_all)) {
         if (connection->partial_since_ns > 0 &&
             worker->now_ns - connection->partial_since_ns >= timeout_ns &&
@@ -243,8 +245,8 @@ static void close_partial_requests(struct rf_worker *worker)
  * paused, its data may still be unread. */
 static bool may_stay_idle(const struct rf_connection *connection)
 {
-    return (connection->protocol != NULL && connection->protocol->has_no_idle_timeout) ||
-           connection->peer.client_state.held_leases != NULL ||
+    return (connection->protocol != nullptr && connection->protocol->has_no_idle_timeout) ||
+           connection->peer.client_state.held_leases != nullptr ||
            rf_alarm_is_set(&connection->alarm) || unread_size(connection) > 0;
 }
 
@@ -258,7 +260,7 @@ void rf_connections_expire(struct rf_worker *worker)
     };
     for (int i = 0; i < RF_TIMER_KINDS_COUNT; i++) {
         struct rf_connection *connection;
-        while ((connection = first_of_timer(worker, i)) != NULL &&
+        while ((connection = first_of_timer(worker, i)) != nullptr &&
                connection->timer_deadline_ns <= worker->now_ns) {
             if (i == RF_TIMER_STALL && keeps_waiting(worker, connection)) {
                 continue;
@@ -281,10 +283,10 @@ static bool is_needed(const struct rf_worker *worker, const struct rf_connection
 {
     const struct rf_client_state *client_state = &connection->peer.client_state;
     const bool is_in_use = client_state->watches_count > 0 || rf_alarm_is_set(&connection->alarm) ||
-                           connection->sending != NULL ||
+                           connection->sending != nullptr ||
                            worker->now_ns - connection->last_input_ns < IN_USE_MS * RF_MS;
     /* If this process was paused or is overloaded, a renewal may have arrived in time. */
-    return (client_state->held_leases == NULL && is_in_use) || client_state->writes_count > 0 ||
+    return (client_state->held_leases == nullptr && is_in_use) || client_state->writes_count > 0 ||
            connection->phase == RF_CONNECTION_BLOCKED || unread_size(connection) > 0;
 }
 
@@ -316,9 +318,9 @@ void rf_connections_drain(struct rf_worker *worker)
             continue;
         }
         connection->drain_bytes_left = connection->is_peer_done ? 0 : unread_size(connection);
-        if (connection->protocol == NULL) {
+        if (connection->protocol == nullptr) {
             rf_connection_await_first_bytes(worker, connection, connection->last_input_ns);
-        } else if (connection->protocol->finish == NULL) {
+        } else if (connection->protocol->finish == nullptr) {
             rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns);
         }
         rf_connection_mark_dirty(worker, connection);
@@ -332,11 +334,11 @@ unsigned rf_connections_drop(struct rf_worker *worker)
         if (connection->phase == RF_CONNECTION_CLOSED) {
             continue;
         }
-        if (connection->sending != NULL || connection->filling != NULL ||
+        if (connection->sending != nullptr || connection->filling != nullptr ||
             connection->drain_bytes_left > 0) {
             waiting_count++;
         }
-        rf_connection_abort(worker, connection, NULL);
+        rf_connection_abort(worker, connection, nullptr);
     }
     return waiting_count;
 }

@@ -57,7 +57,7 @@ static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
     enum rf_protocol_status status;
     do {
         struct rf_buffer *out = rf_connection_reserve_output(worker, connection, result.need);
-        if (out == NULL) {
+        if (out == nullptr) {
             return consumed;
         }
         const uint64_t pool_size = worker->pool.size;
@@ -91,19 +91,19 @@ static void feed_held(struct rf_worker *worker, struct rf_connection *connection
                       const struct rf_service_context *context)
 {
     struct rf_buffer *input = connection->input;
-    if (input == NULL) {
+    if (input == nullptr) {
         (void)feed(worker, connection, context, (const uint8_t *)"", 0);
         return;
     }
     size_t consumed =
         feed(worker, connection, context, input->data + input->begin, rf_buffer_used(input));
-    if (connection->input == NULL) { /* closing the connection has freed it */
+    if (connection->input == nullptr) { /* closing the connection has freed it */
         return;
     }
     input->begin += (uint32_t)consumed;
     if (rf_buffer_used(input) == 0) {
         rf_buffer_put(&worker->pool, input);
-        connection->input = NULL;
+        connection->input = nullptr;
     }
 }
 
@@ -119,7 +119,7 @@ static void hold(struct rf_worker *worker, struct rf_connection *connection, con
      * buffers. */
     const bool is_blocked = connection->phase == RF_CONNECTION_BLOCKED;
     const size_t critical_max =
-        RF_INPUT_HELD_CRITICAL_MAX + (connection->tls != NULL ? RF_TLS_RECORD_SIZE_MAX : 0);
+        RF_INPUT_HELD_CRITICAL_MAX + (connection->tls != nullptr ? RF_TLS_RECORD_SIZE_MAX : 0);
     bool is_too_much = is_blocked && !connection->peer.client_state.is_writer &&
                        rf_buffer_pool_is_critical(&worker->pool) &&
                        rf_buffer_used(connection->input) + size > critical_max;
@@ -146,7 +146,7 @@ static void take(struct rf_worker *worker, struct rf_connection *connection,
         !rf_buffer_pool_is_low(&worker->pool)) {
         end_turn(worker, connection);
     }
-    while (size > 0 && connection->input != NULL && connection->phase == RF_CONNECTION_SERVING) {
+    while (size > 0 && connection->input != nullptr && connection->phase == RF_CONNECTION_SERVING) {
         size_t held = rf_buffer_used(connection->input);
         RF_ASSERT(connection->needed_input_size == 0 || connection->needed_input_size > held);
         size_t missing =
@@ -178,8 +178,8 @@ static void count_batch(struct rf_worker *worker)
 
 void rf_connection_track_partial(const struct rf_worker *worker, struct rf_connection *connection)
 {
-    const bool has_partial =
-        connection->input != NULL || (connection->tls != NULL && connection->tls->input != NULL);
+    const bool has_partial = connection->input != nullptr ||
+                             (connection->tls != nullptr && connection->tls->input != nullptr);
     if (!has_partial || connection->phase == RF_CONNECTION_BLOCKED) {
         connection->partial_since_ns = 0;
     } else if (connection->partial_since_ns == 0 || worker->batch_answered > 0) {
@@ -197,14 +197,14 @@ static void identify(const struct rf_worker *worker, const struct rf_connection 
             (struct rf_principal){.is_admin = true, .uid = peer.uid, .pid = (uint32_t)peer.pid};
     }
     principal->address = connection->address;
-    principal->is_tls = connection->tls != NULL;
+    principal->is_tls = connection->tls != nullptr;
 }
 
 void rf_connections_reauthorize(struct rf_worker *worker)
 {
     RF_LIST_EACH(connection, &worker->all, struct rf_connection, in_all) {
-        if (connection->phase >= RF_CONNECTION_DRAINING || connection->protocol == NULL ||
-            connection->protocol->reauthorize == NULL) {
+        if (connection->phase >= RF_CONNECTION_DRAINING || connection->protocol == nullptr ||
+            connection->protocol->reauthorize == nullptr) {
             continue;
         }
         struct rf_service_context context = rf_worker_enter(worker);
@@ -222,7 +222,7 @@ static void answer(struct rf_worker *worker, struct rf_connection *connection, c
 {
     struct rf_service_context context = rf_worker_enter(worker);
     identify(worker, connection, &context.principal);
-    if (data == NULL) {
+    if (data == nullptr) {
         feed_held(worker, connection, &context);
     } else {
         take(worker, connection, &context, data, size);
@@ -256,7 +256,7 @@ static void log_gossip(struct rf_worker *worker, const struct rf_connection *con
            "join_at_client_address from=%s text=\"a node tried to join the cluster at the client "
            "address; if it does not find the gossip address by itself, give it %s\"",
            rf_address_format(&connection->address, text),
-           gossip != NULL ? gossip : "that of -bind");
+           gossip != nullptr ? gossip : "that of -bind");
 }
 
 /* Detects the protocol. The first bytes may arrive one at a time, so they are buffered. */
@@ -276,7 +276,7 @@ static void detect(struct rf_worker *worker, struct rf_connection *connection, c
         hold(worker, connection, data, size);
         return;
     }
-    if (connection->protocol == NULL) {
+    if (connection->protocol == nullptr) {
         rf_connection_abort(worker, connection, &worker->counters.connections_closed_unknown);
         return;
     }
@@ -306,7 +306,7 @@ void rf_connection_take_input(struct rf_worker *worker, struct rf_connection *co
 void rf_connection_resume(struct rf_worker *worker, struct rf_connection *connection)
 {
     if (connection->phase == RF_CONNECTION_SERVING) {
-        answer(worker, connection, NULL, 0);
+        answer(worker, connection, nullptr, 0);
     }
     if (connection->phase == RF_CONNECTION_SERVING && connection->is_receive_paused) {
         connection->is_receive_paused = false;

@@ -13,16 +13,16 @@ enum { FRONT_OF_QUEUE_NS = 1 }; /* The earliest deadline; 0 would clear the alar
 void rf_connection_check(const struct rf_connection *connection)
 {
     const enum rf_connection_phase phase = connection->phase;
-    const bool is_sending = connection->sending != NULL;
+    const bool is_sending = connection->sending != nullptr;
     RF_ASSERT(is_sending || phase != RF_CONNECTION_BLOCKED || rf_alarm_is_set(&connection->alarm));
     RF_ASSERT(!is_sending || phase != RF_CONNECTION_LINGERING);
     RF_ASSERT(is_sending == (connection->timer_kind == RF_TIMER_STALL));
     RF_ASSERT((phase == RF_CONNECTION_LINGERING) == (connection->timer_kind == RF_TIMER_LINGER));
-    RF_ASSERT(connection->protocol != NULL || phase != RF_CONNECTION_SERVING);
+    RF_ASSERT(connection->protocol != nullptr || phase != RF_CONNECTION_SERVING);
     RF_ASSERT(!connection->is_receive_paused || phase == RF_CONNECTION_BLOCKED ||
               phase == RF_CONNECTION_DRAINING);
     if (phase >= RF_CONNECTION_DRAINING) {
-        RF_ASSERT(connection->input == NULL && connection->peer.client_state.watches_count == 0);
+        RF_ASSERT(connection->input == nullptr && connection->peer.client_state.watches_count == 0);
         RF_ASSERT(!rf_alarm_is_set(&connection->alarm));
     }
 }
@@ -99,10 +99,10 @@ void rf_connection_open(struct rf_worker *worker, int fd, const struct rf_addres
     const bool has_alarm = rf_alarms_reserve(&worker->alarms, count) &&
                            rf_alarms_reserve(&worker->ring_waiters, count) &&
                            rf_alarms_reserve(&worker->leases_ends, count);
-    struct rf_connection *connection = has_alarm ? calloc(1, sizeof(*connection)) : NULL;
+    struct rf_connection *connection = has_alarm ? calloc(1, sizeof(*connection)) : nullptr;
     const enum rf_client_class client_class =
-        worker->authorizer.tokens != NULL ? RF_CLIENT_NEW : RF_CLIENT_TRUSTED;
-    if (connection == NULL ||
+        worker->authorizer.tokens != nullptr ? RF_CLIENT_NEW : RF_CLIENT_TRUSTED;
+    if (connection == nullptr ||
         !rf_prefixes_add(&worker->prefixes, address, client_class, &connection->in_prefix)) {
         free(connection);
         rf_counter_add(&worker->counters.connections_refused, 1);
@@ -130,7 +130,7 @@ void rf_connection_take_end(struct rf_worker *worker, struct rf_connection *conn
     connection->drain_bytes_left = 0;
     rf_counter_add(&worker->counters.connections_closed_by_peer, 1);
     if (connection->phase == RF_CONNECTION_LINGERING) {
-        rf_connection_abort(worker, connection, NULL);
+        rf_connection_abort(worker, connection, nullptr);
     }
 }
 
@@ -155,7 +155,7 @@ void rf_connection_await_first_bytes(struct rf_worker *worker, struct rf_connect
 /* Frees the protocol's state, the watches and the input. */
 static void end_requests(struct rf_worker *worker, struct rf_connection *connection)
 {
-    if (connection->protocol != NULL && connection->protocol->end != NULL) {
+    if (connection->protocol != nullptr && connection->protocol->end != nullptr) {
         connection->protocol->end(&connection->peer);
     }
     connection->peer.client_state.buffered_size = 0;
@@ -165,11 +165,11 @@ static void end_requests(struct rf_worker *worker, struct rf_connection *connect
     rf_writes_end_held(&connection->peer.client_state, worker->is_stopping);
     rf_watches_end(&worker->watches, &connection->peer.client_state);
     rf_buffer_put(&worker->pool, connection->input);
-    connection->input = NULL;
-    if (connection->tls != NULL) {
+    connection->input = nullptr;
+    if (connection->tls != nullptr) {
         rf_connection_end_handshake(worker, connection, &worker->counters.handshakes_abandoned);
         rf_buffer_put(&worker->pool, connection->tls->input);
-        connection->tls->input = NULL;
+        connection->tls->input = nullptr;
     }
 }
 
@@ -179,7 +179,7 @@ void rf_connection_abort(struct rf_worker *worker, struct rf_connection *connect
     if (connection->phase == RF_CONNECTION_CLOSED) {
         return;
     }
-    if (counter != NULL) {
+    if (counter != nullptr) {
         rf_counter_add(counter, 1);
     }
     if (counter == &worker->counters.connections_closed_memory) {
@@ -195,7 +195,7 @@ void rf_connection_abort(struct rf_worker *worker, struct rf_connection *connect
     timer_stop(worker, connection);
     rf_list_set(&worker->dirty, &connection->in_dirty, false);
     rf_buffer_put(&worker->pool, connection->filling);
-    connection->filling = NULL;
+    connection->filling = nullptr;
     /* The kernel may read it until the next round, but others need the room in this one. */
     rf_buffer_disown(&worker->pool, connection->sending);
     rf_engine_close(worker->engine, &connection->socket);
@@ -205,7 +205,7 @@ void rf_connection_closed(struct rf_worker *worker, struct rf_connection *connec
 {
     RF_ASSERT(connection->phase == RF_CONNECTION_CLOSED);
     free(connection->sending);
-    if (connection->tls != NULL) {
+    if (connection->tls != nullptr) {
         rf_tls_fini(&connection->tls->session);
         free(connection->tls);
     }
@@ -229,7 +229,7 @@ void rf_connection_finish_draining(struct rf_worker *worker, struct rf_connectio
         worker->now_ns - connection->last_input_ns >= (uint64_t)RF_LINGER_TIMEOUT_MS * RF_MS;
     if (connection->is_peer_done || (worker->is_stopping && is_idle)) {
         /* No input can be in flight, so closing cannot cause a reset that destroys replies. */
-        rf_connection_abort(worker, connection, NULL);
+        rf_connection_abort(worker, connection, nullptr);
         return;
     }
     connection->phase = RF_CONNECTION_LINGERING;

@@ -30,9 +30,9 @@ void rf_connection_send_more(struct rf_worker *worker, struct rf_connection *con
         rf_counter_add(&worker->counters.bytes_sent, (uint64_t)taken);
     }
     rf_buffer_put(&worker->pool, buffer);
-    connection->sending = NULL;
+    connection->sending = nullptr;
     rf_connection_start_timer(worker, connection,
-                              connection->protocol != NULL ? RF_TIMER_IDLE : RF_TIMER_DETECT);
+                              connection->protocol != nullptr ? RF_TIMER_IDLE : RF_TIMER_DETECT);
     rf_watches_resume(&worker->watches, &connection->peer.client_state);
 }
 
@@ -44,7 +44,7 @@ static bool encrypt(struct rf_worker *worker, struct rf_connection *connection)
     if (tls->can_write) {
         const bool is_last = connection->phase == RF_CONNECTION_DRAINING;
         const struct rf_slice data =
-            rf_slice(filling != NULL ? filling->data : NULL, rf_buffer_used(filling));
+            rf_slice(filling != nullptr ? filling->data : nullptr, rf_buffer_used(filling));
         if (!rf_tls_write(&tls->session, data, is_last)) {
             return false;
         }
@@ -53,20 +53,20 @@ static bool encrypt(struct rf_worker *worker, struct rf_connection *connection)
     }
     rf_buffer_put(&worker->pool, filling);
     connection->filling = tls->session.output;
-    tls->session.output = NULL;
+    tls->session.output = nullptr;
     return true;
 }
 
 void rf_connection_send_filled(struct rf_worker *worker, struct rf_connection *connection,
                                bool is_awaited)
 {
-    RF_ASSERT(connection->sending == NULL);
-    if (connection->tls != NULL && !encrypt(worker, connection)) {
+    RF_ASSERT(connection->sending == nullptr);
+    if (connection->tls != nullptr && !encrypt(worker, connection)) {
         rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
         return;
     }
     connection->sending = connection->filling;
-    connection->filling = NULL;
+    connection->filling = nullptr;
     rf_connection_send_more(worker, connection, is_awaited);
 }
 
@@ -77,7 +77,7 @@ static enum space make_space(struct rf_worker *worker, struct rf_connection *con
                              size_t need)
 {
     if (rf_buffer_used(connection->filling) > 0) {
-        if (connection->sending != NULL) {
+        if (connection->sending != nullptr) {
             return SPACE_BLOCKED;
         }
         rf_connection_send_filled(worker, connection, true);
@@ -86,12 +86,12 @@ static enum space make_space(struct rf_worker *worker, struct rf_connection *con
         }
     }
     /* Leave the remaining buffers to connections whose peers read. */
-    if (connection->sending != NULL && rf_buffer_pool_is_low(&worker->pool)) {
+    if (connection->sending != nullptr && rf_buffer_pool_is_low(&worker->pool)) {
         return SPACE_BLOCKED;
     }
-    if (connection->filling != NULL) { /* empty and too small */
+    if (connection->filling != nullptr) { /* empty and too small */
         rf_buffer_put(&worker->pool, connection->filling);
-        connection->filling = NULL;
+        connection->filling = nullptr;
     }
     const bool is_short = connection->protocol->wants_bulk
                               ? rf_buffer_pool_is_critical(&worker->pool)
@@ -100,13 +100,13 @@ static enum space make_space(struct rf_worker *worker, struct rf_connection *con
     const bool is_minimal = is_short && !connection->peer.client_state.is_monitor;
     size_t size = is_minimal ? need : RF_BUFFER_LARGE_SIZE - sizeof(struct rf_buffer);
     connection->filling = rf_buffer_get(&worker->pool, need > size ? need : size);
-    return connection->filling == NULL ? SPACE_NO_MEMORY : SPACE_READY;
+    return connection->filling == nullptr ? SPACE_NO_MEMORY : SPACE_READY;
 }
 
 struct rf_buffer *rf_connection_reserve_output(struct rf_worker *worker,
                                                struct rf_connection *connection, size_t need)
 {
-    if (connection->filling != NULL && rf_buffer_space(connection->filling) >= need) {
+    if (connection->filling != nullptr && rf_buffer_space(connection->filling) >= need) {
         return connection->filling;
     }
     switch (make_space(worker, connection, need)) {
@@ -119,14 +119,14 @@ struct rf_buffer *rf_connection_reserve_output(struct rf_worker *worker,
         rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
         break;
     }
-    return NULL;
+    return nullptr;
 }
 
 void rf_connection_drop_unfilled(struct rf_worker *worker, struct rf_connection *connection)
 {
-    if (connection->filling != NULL && rf_buffer_used(connection->filling) == 0) {
+    if (connection->filling != nullptr && rf_buffer_used(connection->filling) == 0) {
         rf_buffer_put(&worker->pool, connection->filling);
-        connection->filling = NULL;
+        connection->filling = nullptr;
     }
 }
 
@@ -147,12 +147,12 @@ void rf_connection_take_output(struct rf_worker *worker, struct rf_connection *c
 
 void rf_connection_announce_close(struct rf_worker *worker, struct rf_connection *connection)
 {
-    if (connection->protocol->write_close_notice == NULL) {
+    if (connection->protocol->write_close_notice == nullptr) {
         return;
     }
     struct rf_buffer *out =
         rf_connection_reserve_output(worker, connection, RF_CLOSE_NOTICE_SIZE_MAX);
-    if (out != NULL) {
+    if (out != nullptr) {
         out->end += (uint32_t)connection->protocol->write_close_notice(&connection->peer,
                                                                        out->data + out->end);
     }
@@ -163,16 +163,16 @@ void rf_connection_announce_close(struct rf_worker *worker, struct rf_connection
 static struct rf_buffer *reserve_for_notify(struct rf_worker *worker,
                                             struct rf_connection *connection, size_t need)
 {
-    if (connection->phase != RF_CONNECTION_SERVING || connection->sending != NULL) {
-        return NULL;
+    if (connection->phase != RF_CONNECTION_SERVING || connection->sending != nullptr) {
+        return nullptr;
     }
-    if (connection->filling == NULL) {
+    if (connection->filling == nullptr) {
         connection->filling = rf_buffer_get(&worker->pool, need);
     } else if (rf_buffer_space(connection->filling) < need &&
                make_space(worker, connection, need) == SPACE_BLOCKED) {
-        return NULL;
+        return nullptr;
     }
-    if (connection->filling == NULL) {
+    if (connection->filling == nullptr) {
         rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
     }
     return connection->filling;
@@ -186,7 +186,7 @@ static void notify(struct rf_worker *worker, struct rf_connection *connection,
     enum rf_protocol_status status;
     do {
         struct rf_buffer *out = reserve_for_notify(worker, connection, result.need);
-        if (out == NULL) {
+        if (out == nullptr) {
             return;
         }
         status = connection->protocol->notify(&connection->peer, context, out->data + out->end,
@@ -209,13 +209,13 @@ void rf_connections_notify(struct rf_worker *worker)
     }
     const struct rf_service_context context = rf_worker_enter(worker);
     rf_watches_scan(watches, context.catalog, worker->now_ns);
-    if (watches->queue.first != NULL) {
+    if (watches->queue.first != nullptr) {
         worker->notify_cpu_ns = rf_clock_thread_ns();
     }
     const size_t end_work = worker->round_work + RF_ROUND_WORK_SIZE / 2; /* also if it is busy */
     for (int i = 0; i < RF_WATCH_ROUND_MAX && worker->round_work < end_work; i++) {
         struct rf_client_state *client_state = rf_watches_take(watches);
-        if (client_state == NULL) {
+        if (client_state == nullptr) {
             break;
         }
         notify(worker, RF_CONTAINER(client_state, struct rf_connection, peer.client_state),
@@ -226,7 +226,7 @@ void rf_connections_notify(struct rf_worker *worker)
 
 void rf_connection_notify_overdue(struct rf_worker *worker, struct rf_connection *connection)
 {
-    const bool is_due = rf_watch_first_due(&connection->peer.client_state) != NULL;
+    const bool is_due = rf_watch_first_due(&connection->peer.client_state) != nullptr;
     const bool is_overdue = is_due && connection->is_watch_late && !rf_worker_is_busy(worker);
     connection->is_watch_late = is_due && !is_overdue;
     if (is_overdue) {

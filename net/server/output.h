@@ -32,9 +32,9 @@ void rf_connection_drop_unfilled(struct rf_worker *worker, struct rf_connection 
 static inline bool rf_connection_has_output(const struct rf_connection *connection)
 {
     const struct rf_connection_tls *tls = connection->tls;
-    return connection->filling != NULL ||
-           (tls != NULL && (tls->session.output != NULL ||
-                            (tls->can_write && connection->phase == RF_CONNECTION_DRAINING)));
+    return connection->filling != nullptr ||
+           (tls != nullptr && (tls->session.output != nullptr ||
+                               (tls->can_write && connection->phase == RF_CONNECTION_DRAINING)));
 }
 
 /* Starts to send that output, or closes the connection if there is no buffer to encrypt it into. No

@@ -10,9 +10,10 @@ int rf_security_load(const struct rf_security_config *config, struct rf_security
 {
     struct rf_security *security = rf_alloc(sizeof(*security));
     atomic_init(&security->references, 1);
-    security->requires_tls = config->tls.cert != NULL && !config->allows_plaintext;
-    int code = config->tls.cert != NULL ? rf_tls_context_new(&config->tls, &security->tls, err) : 0;
-    if (code == 0 && config->tokens != NULL) {
+    security->requires_tls = config->tls.cert != nullptr && !config->allows_plaintext;
+    int code =
+        config->tls.cert != nullptr ? rf_tls_context_new(&config->tls, &security->tls, err) : 0;
+    if (code == 0 && config->tokens != nullptr) {
         code = rf_tokens_load(config->tokens, &security->tokens, err);
     }
     if (code < 0) {
@@ -28,15 +29,16 @@ struct rf_security *rf_security_combine(const struct rf_security *for_tls,
 {
     struct rf_security *security = rf_alloc(sizeof(*security));
     atomic_init(&security->references, 1);
-    security->tls = for_tls->tls != NULL ? rf_tls_context_share(for_tls->tls) : NULL;
-    security->tokens = for_tokens->tokens != NULL ? rf_tokens_share(for_tokens->tokens) : NULL;
-    security->requires_tls = security->tls != NULL && !allows_plaintext;
+    security->tls = for_tls->tls != nullptr ? rf_tls_context_share(for_tls->tls) : nullptr;
+    security->tokens =
+        for_tokens->tokens != nullptr ? rf_tokens_share(for_tokens->tokens) : nullptr;
+    security->requires_tls = security->tls != nullptr && !allows_plaintext;
     return security;
 }
 
 void rf_security_release(struct rf_security *security)
 {
-    if (security != NULL && atomic_fetch_sub(&security->references, 1) == 1) {
+    if (security != nullptr && atomic_fetch_sub(&security->references, 1) == 1) {
         rf_tls_context_free(security->tls);
         rf_tokens_free(security->tokens);
         free(security);
@@ -45,7 +47,7 @@ void rf_security_release(struct rf_security *security)
 
 void rf_security_offer(struct rf_security_slot *slot, struct rf_security *security)
 {
-    if (security != NULL) {
+    if (security != nullptr) {
         atomic_fetch_add(&security->references, 1);
         rf_security_release(atomic_exchange(&slot->offered, security));
     }
@@ -53,17 +55,17 @@ void rf_security_offer(struct rf_security_slot *slot, struct rf_security *securi
 
 bool rf_security_adopt(struct rf_security_slot *slot, struct rf_security **ret_previous)
 {
-    if (atomic_load_explicit(&slot->offered, memory_order_relaxed) == NULL) {
+    if (atomic_load_explicit(&slot->offered, memory_order_relaxed) == nullptr) {
         return false;
     }
     *ret_previous = slot->current;
-    slot->current = atomic_exchange(&slot->offered, NULL);
+    slot->current = atomic_exchange(&slot->offered, nullptr);
     return true;
 }
 
 void rf_security_slot_fini(struct rf_security_slot *slot)
 {
-    rf_security_release(atomic_exchange(&slot->offered, NULL));
+    rf_security_release(atomic_exchange(&slot->offered, nullptr));
     rf_security_release(slot->current);
-    slot->current = NULL;
+    slot->current = nullptr;
 }

@@ -48,7 +48,7 @@ int rf_busy_poll_parse(const char *text, uint32_t *ret_busy_poll_us, struct rf_e
         return 0;
     }
     uint64_t ns = 0;
-    if (rf_duration_parse(text, &ns, NULL) < 0 || ns > RF_BUSY_POLL_US_MAX * UINT64_C(1000)) {
+    if (rf_duration_parse(text, &ns, nullptr) < 0 || ns > RF_BUSY_POLL_US_MAX * UINT64_C(1000)) {
         return rf_error_set(
             err, -EINVAL,
             "'%.32s': expected adaptive, 0, or a duration up to 1s with its unit, such as 50us",
@@ -90,7 +90,7 @@ static int choose_engine(struct rf_server *server, const struct rf_server_config
         (void)snprintf(server->engine_reason, sizeof(server->engine_reason), "asked for");
         return 0;
     }
-    struct rf_error why = {0};
+    struct rf_error why = {};
     int code = rf_engine_uring_probe(config->io_features_off, &server->engine_features, &why);
     if (code == 0) {
         server->engine_kind = RF_ENGINE_URING;
@@ -125,7 +125,7 @@ static unsigned usable_cores(void)
 
 static int check_config(const struct rf_server_config *config, struct rf_error *err)
 {
-    RF_ASSERT(config->publisher != NULL && config->addr != NULL);
+    RF_ASSERT(config->publisher != nullptr && config->addr != nullptr);
     if (config->workers > RF_WORKERS_MAX) {
         return rf_error_set(err, -EINVAL, "%u workers, allowed 1..%d", config->workers,
                             RF_WORKERS_MAX);
@@ -149,15 +149,15 @@ static uint32_t or_default(uint32_t value, uint32_t default_value)
 
 static void describe_security(struct rf_info_source *info, const struct rf_security *security)
 {
-    const struct rf_tls_context *tls = security != NULL ? security->tls : NULL;
-    const struct rf_tokens *tokens = security != NULL ? security->tokens : NULL;
+    const struct rf_tls_context *tls = security != nullptr ? security->tls : nullptr;
+    const struct rf_tokens *tokens = security != nullptr ? security->tokens : nullptr;
     const struct rf_tls_validity validity =
-        tls != NULL ? rf_tls_context_validity(tls) : (struct rf_tls_validity){0};
+        tls != nullptr ? rf_tls_context_validity(tls) : (struct rf_tls_validity){};
     atomic_store(&info->certificate_overdue_s, validity.overdue_s);
     atomic_store(&info->certificate_end_s, validity.end_s);
     atomic_store(&info->required_end_s, validity.required_end_s);
-    atomic_store(&info->requires_tls, tls != NULL && security->requires_tls);
-    atomic_store(&info->tokens_digest, tokens != NULL ? rf_tokens_digest(tokens) : 0);
+    atomic_store(&info->requires_tls, tls != nullptr && security->requires_tls);
+    atomic_store(&info->tokens_digest, tokens != nullptr ? rf_tokens_digest(tokens) : 0);
 }
 
 static void set_info(struct rf_server *server, const struct rf_server_config *config)
@@ -200,7 +200,7 @@ static void set_info(struct rf_server *server, const struct rf_server_config *co
 static void configure_for_admin(struct rf_worker_config *config, int listener_fd)
 {
     config->is_admin = true;
-    config->security = NULL;
+    config->security = nullptr;
     config->listener_fd = listener_fd;
     config->engine_kind = RF_ENGINE_EPOLL; /* needs no locked memory */
     config->surplus_count = 0;
@@ -257,7 +257,7 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
     };
     memset(server->workers, 0, (server->workers_count + 1) * sizeof(struct rf_worker));
     set_info(server, config);
-    const unsigned count = server->workers_count + (config->admin != NULL);
+    const unsigned count = server->workers_count + (config->admin != nullptr);
     for (unsigned i = 0; i < count; i++) {
         worker_config.index = i;
         if (i < server->workers_count) {
@@ -285,7 +285,7 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
 static int start_workers_with_fallback(struct rf_server *server,
                                        const struct rf_server_config *config, struct rf_error *err)
 {
-    struct rf_error why = {0};
+    struct rf_error why = {};
     int code = start_workers(server, config, &why);
     if (code == -ENOMEM && config->io == RF_IO_AUTO && server->engine_kind == RF_ENGINE_URING) {
         server->engine_kind = RF_ENGINE_EPOLL;
@@ -310,7 +310,7 @@ static int start(struct rf_server *server, const struct rf_server_config *config
     count = count > RF_WORKERS_MAX ? RF_WORKERS_MAX : count;
     static_assert(sizeof(struct rf_worker) % CACHE_LINE_SIZE == 0, "no two share a line");
     server->workers = aligned_alloc(CACHE_LINE_SIZE, (count + 1) * sizeof(struct rf_worker));
-    if (server->workers == NULL) {
+    if (server->workers == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for %u workers", count);
     }
     server->workers_count = count;
@@ -341,8 +341,8 @@ int rf_server_start(const struct rf_server_config *config, struct rf_server **re
     }
     struct rf_server *server = rf_alloc(sizeof(*server));
     server->log = config->log;
-    server->version = rf_strdup(config->version != NULL ? config->version : "");
-    server->node_id = rf_strdup(config->node_id != NULL ? config->node_id : "");
+    server->version = rf_strdup(config->version != nullptr ? config->version : "");
+    server->node_id = rf_strdup(config->node_id != nullptr ? config->node_id : "");
     server->info.instance = rf_random_seed() | 1; /* never 0 */
     for (unsigned i = 0; i < RF_WORKERS_MAX; i++) {
         server->listener_fds[i] = i < config->inherited_count ? config->inherited_fds[i] : -1;
@@ -468,7 +468,7 @@ unsigned rf_server_stop(struct rf_server *server, unsigned timeout_ms)
         rf_worker_fini(&server->workers[--server->started_count]);
     }
     rf_encoder_free(server->encoder);
-    server->encoder = NULL;
+    server->encoder = nullptr;
     for (unsigned i = 0; i < RF_WORKERS_MAX; i++) {
         rf_close(&server->listener_fds[i]);
     }
@@ -477,7 +477,7 @@ unsigned rf_server_stop(struct rf_server *server, unsigned timeout_ms)
 
 void rf_server_free(struct rf_server *server)
 {
-    if (server == NULL) {
+    if (server == nullptr) {
         return;
     }
     (void)rf_server_stop(server, 0); /* a caller that needs the count stops it first */

@@ -31,7 +31,7 @@ static uint64_t held_size(const struct rf_connection *connection)
     const uint64_t size = connection->peer.client_state.buffered_size +
                           rf_buffer_size(connection->input) + rf_buffer_size(connection->sending) +
                           rf_buffer_size(connection->filling);
-    return size + (connection->tls != NULL ? rf_buffer_size(connection->tls->input) : 0);
+    return size + (connection->tls != nullptr ? rf_buffer_size(connection->tls->input) : 0);
 }
 
 /* Higher ranks are closed first. Any client can claim to be essential if there are no tokens, so
@@ -44,7 +44,7 @@ static unsigned rank_of(const struct rf_worker *worker, const struct rf_connecti
         connection->timer_kind == RF_TIMER_STALL &&
         connection->timer_deadline_ns < worker->now_ns + worker->timers[RF_TIMER_STALL].timeout_ns;
     /* A short reply in a large buffer leaves at the end of this round, so only its bytes count. */
-    if (connection->sending == NULL && connection->filling != NULL) {
+    if (connection->sending == nullptr && connection->filling != nullptr) {
         size -= rf_buffer_space(connection->filling);
     }
     const unsigned rank = 63 - (unsigned)__builtin_clzll(size) + (is_stalled ? STALLED_RANKS : 0);
@@ -68,7 +68,7 @@ static uint64_t size_to_shed(const struct rf_connection *connection, bool is_onl
 static void shed(struct rf_worker *worker, bool is_only_tokenless, uint64_t wanted_size,
                  uint64_t kept_size)
 {
-    uint64_t sizes[RANKS_COUNT] = {0};
+    uint64_t sizes[RANKS_COUNT] = {};
     uint64_t total_size = 0;
     RF_LIST_EACH(connection, &worker->all, struct rf_connection, in_all) {
         const uint64_t size = size_to_shed(connection, is_only_tokenless);
@@ -101,7 +101,7 @@ static void shed(struct rf_worker *worker, bool is_only_tokenless, uint64_t want
 static uint64_t next_shed_threshold(const struct rf_worker *worker)
 {
     const uint64_t used_size_max = size_of_parts(worker, USED_PARTS_MAX);
-    if (worker->authorizer.tokens == NULL) {
+    if (worker->authorizer.tokens == nullptr) {
         return used_size_max;
     }
     const uint64_t grown_size = worker->pool.size + size_of_parts(worker, 1);
@@ -112,7 +112,7 @@ void rf_worker_shed(struct rf_worker *worker)
 {
     const bool is_full = worker->pool.size > size_of_parts(worker, USED_PARTS_MAX);
     const uint64_t goal_size = size_of_parts(worker, USED_PARTS_MAX - 1);
-    if (worker->authorizer.tokens != NULL) {
+    if (worker->authorizer.tokens != nullptr) {
         shed(worker, true, 0, size_of_parts(worker, TOKENLESS_PARTS_MAX));
     }
     if (is_full && worker->pool.size > goal_size) {

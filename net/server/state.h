@@ -194,7 +194,7 @@ static_assert(sizeof(struct rf_connection) <= 352, "an idle connection costs nex
 
 static inline bool rf_connection_is_in_handshake(const struct rf_connection *connection)
 {
-    return connection->tls != NULL && connection->tls->handshake.prefix != NULL;
+    return connection->tls != nullptr && connection->tls->handshake.prefix != nullptr;
 }
 
 /* All timers of one kind have the same timeout, so appending keeps the list sorted. */
@@ -382,9 +382,9 @@ static inline struct rf_service_context rf_worker_enter(struct rf_worker *worker
         .sampler = &worker->sampler,
         .balancers = &worker->balancers,
         .ring_waits = &worker->ring_waits,
-        .authorizer = worker->authorizer.has_tls || worker->authorizer.tokens != NULL
+        .authorizer = worker->authorizer.has_tls || worker->authorizer.tokens != nullptr
                           ? &worker->authorizer
-                          : NULL,
+                          : nullptr,
         .ring_wakes_count = worker->ring_wakes_count,
         .now_ns = worker->now_ns,
         .timeout_ns = worker->config.stall_timeout_ms * RF_MS,

@@ -20,7 +20,7 @@ enum {
 
 static const struct rf_tls_context *context_of(const struct rf_worker *worker)
 {
-    return worker->security.current != NULL ? worker->security.current->tls : NULL;
+    return worker->security.current != nullptr ? worker->security.current->tls : nullptr;
 }
 
 static struct rf_connection *connection_of(struct rf_handshake *handshake)
@@ -31,8 +31,8 @@ static struct rf_connection *connection_of(struct rf_handshake *handshake)
 bool rf_connection_begins_tls(const struct rf_worker *worker,
                               const struct rf_connection *connection, const uint8_t *data)
 {
-    return connection->phase == RF_CONNECTION_DETECTING && connection->input == NULL &&
-           data[0] == RF_TLS_HANDSHAKE && context_of(worker) != NULL;
+    return connection->phase == RF_CONNECTION_DETECTING && connection->input == nullptr &&
+           data[0] == RF_TLS_HANDSHAKE && context_of(worker) != nullptr;
 }
 
 static void run_out_of_memory(struct rf_worker *worker, struct rf_connection *connection)
@@ -66,7 +66,7 @@ static void fail(struct rf_worker *worker, struct rf_connection *connection, int
     }
     connection->tls->can_write = false;
     rf_buffer_put(&worker->pool, connection->filling);
-    connection->filling = NULL;
+    connection->filling = nullptr;
     rf_connection_begin_draining(worker, connection);
 }
 
@@ -127,7 +127,7 @@ static size_t take(struct rf_worker *worker, struct rf_connection *connection,
     if (tls->can_write) {
         decrypt(worker, connection);
     }
-    tls->session.records = (struct rf_slice){0};
+    tls->session.records = (struct rf_slice){};
     return size;
 }
 
@@ -136,13 +136,13 @@ static void take_held(struct rf_worker *worker, struct rf_connection *connection
     struct rf_buffer *input = connection->tls->input;
     const size_t consumed =
         take(worker, connection, rf_slice(input->data + input->begin, rf_buffer_used(input)));
-    if (connection->tls->input == NULL) { /* closing the connection has freed it */
+    if (connection->tls->input == nullptr) { /* closing the connection has freed it */
         return;
     }
     input->begin += (uint32_t)consumed;
     if (rf_buffer_used(input) == 0) {
         rf_buffer_put(&worker->pool, input);
-        connection->tls->input = NULL;
+        connection->tls->input = nullptr;
     }
 }
 
@@ -166,7 +166,7 @@ static void take_hello(struct rf_worker *worker, struct rf_connection *connectio
     if (rf_buffer_used(tls->input) + data.size > HELLO_SIZE_MAX) {
         report(worker, connection, &worker->counters.handshakes_failed,
                "the ClientHello is too large");
-        rf_connection_abort(worker, connection, NULL);
+        rf_connection_abort(worker, connection, nullptr);
     } else if (hold(worker, connection, data) &&
                rf_tls_records_size(rf_slice(tls->input->data + tls->input->begin,
                                             rf_buffer_used(tls->input))) > 0) {
@@ -177,7 +177,7 @@ static void take_hello(struct rf_worker *worker, struct rf_connection *connectio
 static bool set_up(struct rf_worker *worker, struct rf_connection *connection)
 {
     struct rf_connection_tls *tls = calloc(1, sizeof(*tls));
-    if (tls == NULL) {
+    if (tls == nullptr) {
         run_out_of_memory(worker, connection);
         return false;
     }
@@ -196,7 +196,7 @@ void rf_connection_take_records(struct rf_worker *worker, struct rf_connection *
                                 const uint8_t *data, size_t size)
 {
     if (connection->phase >= RF_CONNECTION_DRAINING || connection->is_peer_done ||
-        (connection->tls == NULL && !set_up(worker, connection))) {
+        (connection->tls == nullptr && !set_up(worker, connection))) {
         return;
     }
     struct rf_connection_tls *tls = connection->tls;
@@ -207,7 +207,7 @@ void rf_connection_take_records(struct rf_worker *worker, struct rf_connection *
     tls->overhead_size += (uint32_t)size;
     if (!tls->can_write && rf_tls_awaits_hello(&tls->session)) {
         take_hello(worker, connection, input);
-    } else if (tls->input == NULL) {
+    } else if (tls->input == nullptr) {
         (void)hold(worker, connection, rf_slice_after(input, take(worker, connection, input)));
     } else if (hold(worker, connection, input)) {
         take_held(worker, connection);
@@ -218,9 +218,10 @@ void rf_connection_take_records(struct rf_worker *worker, struct rf_connection *
 static void answer_hello(struct rf_worker *worker, struct rf_connection *connection)
 {
     struct rf_tls_session *session = &connection->tls->session;
-    if (session->ssl == NULL && context_of(worker) == NULL) { /* a reload has turned TLS off */
-        rf_connection_abort(worker, connection, NULL);
-    } else if (session->ssl == NULL && !rf_tls_begin(session, context_of(worker))) {
+    if (session->ssl == nullptr &&
+        context_of(worker) == nullptr) { /* a reload has turned TLS off */
+        rf_connection_abort(worker, connection, nullptr);
+    } else if (session->ssl == nullptr && !rf_tls_begin(session, context_of(worker))) {
         run_out_of_memory(worker, connection);
     } else {
         take_held(worker, connection);
@@ -239,21 +240,21 @@ void rf_connections_run_handshakes(struct rf_worker *worker, bool has_events)
     struct rf_handshake *ended;
     for (int i = 0; i < HANDSHAKES_ROUND_MAX; i++) {
         struct rf_handshake *next = rf_handshakes_next(handshakes, worker->now_ns, &ended);
-        if (ended != NULL) {
+        if (ended != nullptr) {
             rf_counter_add(&worker->counters.handshakes_dropped, 1);
             log_failure(worker, connection_of(ended),
                         "too many handshakes are unfinished, and this address has the most");
-            rf_connection_abort(worker, connection_of(ended), NULL);
+            rf_connection_abort(worker, connection_of(ended), nullptr);
         }
-        if (next != NULL) {
+        if (next != nullptr) {
             answer_hello(worker, connection_of(next));
         }
     }
-    while ((ended = rf_handshakes_expired(handshakes, worker->now_ns)) != NULL) {
+    while ((ended = rf_handshakes_expired(handshakes, worker->now_ns)) != nullptr) {
         report(worker, connection_of(ended), &worker->counters.handshakes_timed_out,
                ended->is_queued ? "timed out in the queue: too many clients are connecting"
                                 : "timed out waiting for the client");
-        rf_connection_abort(worker, connection_of(ended), NULL);
+        rf_connection_abort(worker, connection_of(ended), nullptr);
     }
     worker->handshakes_at_ns = rf_clock_ns() + EVENTS_FIRST_MS * RF_MS;
 }

@@ -51,7 +51,7 @@ static bool admit(struct rf_worker *worker, const struct rf_address *address)
 /* Empty on the admin socket, and if the client has reset the connection. */
 static struct rf_address address_of(int fd)
 {
-    struct rf_address address = {0};
+    struct rf_address address = {};
     struct sockaddr_storage peer;
     socklen_t size = sizeof(peer);
     if (getpeername(fd, (struct sockaddr *)&peer, &size) == 0) {
@@ -113,7 +113,7 @@ static void empty_surplus_listeners(struct rf_worker *worker)
     worker->now_ns = rf_clock_ns();
     for (unsigned i = config->index; i < config->surplus_count; i += config->info->workers_count) {
         int fd;
-        while ((fd = accept4(config->surplus_fds[i], NULL, NULL, flags)) >= 0) {
+        while ((fd = accept4(config->surplus_fds[i], nullptr, nullptr, flags)) >= 0) {
             on_accepted(worker, fd);
         }
         (void)shutdown(config->surplus_fds[i], SHUT_RDWR);
@@ -128,7 +128,7 @@ static void adopt_security(struct rf_worker *worker)
     if (rf_security_adopt(&worker->security, &previous)) {
         const struct rf_security *security = worker->security.current;
         worker->authorizer.tokens = security->tokens;
-        worker->authorizer.has_tls = security->tls != NULL;
+        worker->authorizer.has_tls = security->tls != nullptr;
         worker->authorizer.requires_tls = security->requires_tls;
         rf_connections_reauthorize(worker);
         rf_security_release(previous);
@@ -342,7 +342,7 @@ static int drop_all(struct rf_worker *worker)
     unsigned dropped_count = rf_connections_drop(worker);
     atomic_fetch_add_explicit(&worker->dropped_count, dropped_count, memory_order_relaxed);
     int code = 0;
-    while (code == 0 && worker->all.first != NULL) {
+    while (code == 0 && worker->all.first != nullptr) {
         code = run_round(worker, UINT64_MAX);
     }
     return code;
@@ -368,7 +368,7 @@ static int drain(struct rf_worker *worker)
     }
     rf_connections_drain(worker);
     rf_connections_flush(worker);
-    for (uint64_t poll_ns = 0; code == 0 && worker->all.first != NULL;) {
+    for (uint64_t poll_ns = 0; code == 0 && worker->all.first != nullptr;) {
         uint64_t deadline_ns =
             atomic_load_explicit(&worker->stop_deadline_ns, memory_order_acquire);
         if (worker->now_ns >= deadline_ns) {
@@ -396,9 +396,9 @@ static int set_up(struct rf_worker *worker, struct rf_error *err)
         rf_engine_free(worker->engine);
         return rf_error_set(err, code, "reader of the catalog: %s", strerror(-code));
     }
-    const bool has_tokens = config->security != NULL && config->security->tokens != NULL;
+    const bool has_tokens = config->security != nullptr && config->security->tokens != nullptr;
     worker->authorizer.log = config->log;
-    worker->authorizer.hasher = has_tokens ? RF_MUST(rf_token_hasher_new()) : NULL;
+    worker->authorizer.hasher = has_tokens ? RF_MUST(rf_token_hasher_new()) : nullptr;
     worker->writes.inbox = rf_write_inbox_new(worker->engine->wake_fd);
     worker->pool.size_max = config->buffers_size_max;
     worker->timers[RF_TIMER_DETECT].timeout_ns = (uint64_t)config->detect_timeout_ms * RF_MS;
@@ -449,7 +449,7 @@ static void *run(void *context)
     bool is_set_up = worker->start_code == 0;
     (void)sem_post(&worker->started);
     if (!is_set_up) {
-        return NULL;
+        return nullptr;
     }
     while (sem_wait(&worker->begin) < 0) {
         RF_ASSERT(errno == EINTR);
@@ -471,7 +471,7 @@ static void *run(void *context)
         (void)shutdown(worker->config.listener_fd, SHUT_RDWR);
         rf_connections_shutdown(worker);
         atomic_store(&worker->has_failed, true);
-        return NULL;
+        return nullptr;
     }
     rf_write_inbox_close(worker->writes.inbox);
     rf_reader_fini(&worker->reader);
@@ -484,7 +484,7 @@ static void *run(void *context)
     rf_watches_fini(&worker->watches);
     rf_token_hasher_free(worker->authorizer.hasher);
     worker->has_ended_cleanly = true;
-    return NULL;
+    return nullptr;
 }
 
 int rf_worker_start(struct rf_worker *worker, const struct rf_worker_config *config,
@@ -505,7 +505,7 @@ int rf_worker_start(struct rf_worker *worker, const struct rf_worker_config *con
     }
     (void)sem_destroy(&worker->started);
     if (worker->start_code < 0) {
-        (void)pthread_join(worker->thread, NULL);
+        (void)pthread_join(worker->thread, nullptr);
         (void)sem_destroy(&worker->begin);
         return rf_error_set(err, worker->start_code, "worker %u: %s", config->index,
                             worker->start_error.text);
@@ -542,7 +542,7 @@ void rf_worker_notify(struct rf_worker *worker)
 
 unsigned rf_worker_join(struct rf_worker *worker)
 {
-    (void)pthread_join(worker->thread, NULL);
+    (void)pthread_join(worker->thread, nullptr);
     return atomic_load_explicit(&worker->dropped_count, memory_order_relaxed);
 }
 

@@ -18,7 +18,7 @@ static bool has_processed(const struct rf_connection *connection, uint32_t end)
     size_t unseen_size = 0;
     if (connection->phase == RF_CONNECTION_BLOCKED) {
         unseen_size = rf_buffer_used(connection->input) +
-                      (connection->tls != NULL ? connection->tls->overhead_size : 0);
+                      (connection->tls != nullptr ? connection->tls->overhead_size : 0);
     }
     return (int32_t)(connection->received_bytes - (uint32_t)unseen_size - end) >= 0;
 }
@@ -51,7 +51,7 @@ static int check(struct rf_pending_write *pending)
 void rf_worker_submit_writes(struct rf_worker *worker)
 {
     struct rf_list_link *next = worker->writes.staged.first;
-    while (next != NULL) {
+    while (next != nullptr) {
         struct rf_pending_write *pending = RF_CONTAINER(next, struct rf_pending_write, link);
         next = next->next;
         const int code = check(pending);

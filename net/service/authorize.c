@@ -17,20 +17,20 @@ static const struct rf_token unknown_token, exposed_token;
 
 static bool has_tokens(const struct rf_service_context *context)
 {
-    return context->authorizer != NULL && context->authorizer->tokens != NULL;
+    return context->authorizer != nullptr && context->authorizer->tokens != nullptr;
 }
 
 static const struct rf_token *find(const struct rf_service_context *context, const uint8_t *hash)
 {
     const struct rf_token *token = rf_tokens_find(context->authorizer->tokens, hash);
-    return token != NULL ? token : &unknown_token;
+    return token != nullptr ? token : &unknown_token;
 }
 
 const struct rf_token *rf_authenticate(const struct rf_service_context *context,
                                        struct rf_slice text)
 {
     if (!has_tokens(context)) {
-        return NULL;
+        return nullptr;
     }
     if (!context->principal.is_tls && !rf_address_is_loopback(&context->principal.address)) {
         return &exposed_token;
@@ -44,7 +44,7 @@ const struct rf_token *rf_authenticate(const struct rf_service_context *context,
 
 bool rf_token_is_valid(const struct rf_token *token)
 {
-    return token != NULL && token != &unknown_token && token != &exposed_token;
+    return token != nullptr && token != &unknown_token && token != &exposed_token;
 }
 
 const struct rf_token *rf_token_after_reload(const struct rf_service_context *context,
@@ -84,7 +84,7 @@ void rf_count_insecure(const struct rf_service_context *context, const struct rf
     static const char plaintext[] = "plaintext_client";
     static const char anonymous[] = "anonymous_client";
     const struct rf_authorizer *authorizer = context->authorizer;
-    if (authorizer == NULL || access == RF_ACCESS_HEALTH || count == 0) {
+    if (authorizer == nullptr || access == RF_ACCESS_HEALTH || count == 0) {
         return;
     }
     if (authorizer->has_tls && !context->principal.is_tls) {
@@ -93,7 +93,7 @@ void rf_count_insecure(const struct rf_service_context *context, const struct rf
             log_client(context, RF_LOG_INFO, plaintext, token, "this client does not use TLS yet");
         }
     }
-    if (authorizer->tokens != NULL && token == NULL && access != RF_ACCESS_PUBLIC) {
+    if (authorizer->tokens != nullptr && token == nullptr && access != RF_ACCESS_PUBLIC) {
         rf_counter_add(&context->counters->requests_anonymous, count);
         if (is_log_due(context, anonymous)) {
             log_client(context, RF_LOG_INFO, anonymous, token, "this client has no token yet");
@@ -111,13 +111,13 @@ static bool is_granted(const struct rf_token *line, enum rf_access access, struc
     const struct rf_slice patterns = line->patterns[access == RF_ACCESS_REGISTER ? RF_GRANT_REGISTER
                                                     : access == RF_ACCESS_OPERATE ? RF_GRANT_OPERATE
                                                                                   : RF_GRANT_READ];
-    return group.data == NULL ? patterns.size > 0 : rf_patterns_match(patterns, group);
+    return group.data == nullptr ? patterns.size > 0 : rf_patterns_match(patterns, group);
 }
 
 static int refuse_grant(const struct rf_token *token, enum rf_access access, struct rf_slice group,
                         struct rf_error *err)
 {
-    if (token == NULL) {
+    if (token == nullptr) {
         return rf_error_set(err, RF_EAUTH, "this request needs a token; " SEND_TOKEN);
     }
     return rf_error_set(err, -EACCES,
@@ -128,8 +128,8 @@ static int refuse_grant(const struct rf_token *token, enum rf_access access, str
                         : access == RF_ACCESS_REGISTER ? "register"
                         : access == RF_ACCESS_OPERATE  ? "operate"
                                                        : "read",
-                        group.data != NULL ? " for the group " : "",
-                        group.data != NULL ? RF_SCAN_QUOTED(group) : "");
+                        group.data != nullptr ? " for the group " : "",
+                        group.data != nullptr ? RF_SCAN_QUOTED(group) : "");
 }
 
 static int decide(const struct rf_service_context *context, const struct rf_token *token,
@@ -147,7 +147,7 @@ static int decide(const struct rf_service_context *context, const struct rf_toke
                             "a token is accepted only over TLS or from loopback; connect with TLS, "
                             "and replace this token if the network is not trusted");
     }
-    if (authorizer->tokens == NULL || access == RF_ACCESS_PUBLIC) {
+    if (authorizer->tokens == nullptr || access == RF_ACCESS_PUBLIC) {
         return 0;
     }
     if (token == &unknown_token) {
@@ -155,8 +155,9 @@ static int decide(const struct rf_service_context *context, const struct rf_toke
                             "the token is unknown or revoked; create one with regfast secure "
                             "token, copy the tokens file to the registries, and send them SIGHUP");
     }
-    const struct rf_token *line = token != NULL ? token : rf_tokens_anonymous(authorizer->tokens);
-    return line != NULL && is_granted(line, access, group)
+    const struct rf_token *line =
+        token != nullptr ? token : rf_tokens_anonymous(authorizer->tokens);
+    return line != nullptr && is_granted(line, access, group)
                ? 0
                : refuse_grant(token, access, group, err);
 }
@@ -166,7 +167,7 @@ static int check_writable(const struct rf_service_context *context, enum rf_acce
 {
     const struct rf_write_queue *queue = context->info->writes;
     const bool is_mark = access == RF_ACCESS_OPERATE;
-    if (queue != NULL && (!queue->is_admin_only || (is_mark && context->principal.is_admin))) {
+    if (queue != nullptr && (!queue->is_admin_only || (is_mark && context->principal.is_admin))) {
         return 0;
     }
     return rf_error_set(
@@ -188,7 +189,7 @@ int rf_authorize(const struct rf_service_context *context, const struct rf_token
                             "the admin API is served only on the admin socket; use curl "
                             "--unix-socket DATA_DIR/admin.sock");
     }
-    if (context->authorizer != NULL && access != RF_ACCESS_HEALTH) {
+    if (context->authorizer != nullptr && access != RF_ACCESS_HEALTH) {
         struct rf_error why; /* not cleared, which would cost more than a lookup */
         const int code = decide(context, token, access, group, &why);
         if (code < 0 && is_log_due(context, denied)) {
@@ -203,28 +204,28 @@ int rf_authorize(const struct rf_service_context *context, const struct rf_token
 
 bool rf_authorize_dns(const struct rf_tokens *tokens, const char *group)
 {
-    const struct rf_token *line = tokens != NULL ? rf_tokens_dns(tokens) : NULL;
-    return tokens == NULL ||
-           (line != NULL && is_granted(line, RF_ACCESS_READ, rf_slice_text(group)));
+    const struct rf_token *line = tokens != nullptr ? rf_tokens_dns(tokens) : nullptr;
+    return tokens == nullptr ||
+           (line != nullptr && is_granted(line, RF_ACCESS_READ, rf_slice_text(group)));
 }
 
 bool rf_may_operate(const struct rf_service_context *context, const struct rf_token *token,
                     const char *group)
 {
-    return (context->authorizer == NULL ||
-            decide(context, token, RF_ACCESS_OPERATE, rf_slice_text(group), NULL) == 0) &&
-           check_writable(context, RF_ACCESS_OPERATE, NULL) == 0;
+    return (context->authorizer == nullptr ||
+            decide(context, token, RF_ACCESS_OPERATE, rf_slice_text(group), nullptr) == 0) &&
+           check_writable(context, RF_ACCESS_OPERATE, nullptr) == 0;
 }
 
 struct rf_slice rf_readable_groups(const struct rf_service_context *context,
                                    const struct rf_token *token)
 {
     if (!has_tokens(context)) {
-        return (struct rf_slice){0};
+        return (struct rf_slice){};
     }
     const struct rf_token *line =
-        token != NULL ? token : rf_tokens_anonymous(context->authorizer->tokens);
-    return line->reads_all ? (struct rf_slice){0} : line->patterns[RF_GRANT_READ];
+        token != nullptr ? token : rf_tokens_anonymous(context->authorizer->tokens);
+    return line->reads_all ? (struct rf_slice){} : line->patterns[RF_GRANT_READ];
 }
 
 /* ---- web pages ---- */
@@ -250,7 +251,7 @@ static bool is_own_host(const struct rf_info_source *info, struct rf_slice heade
     }
     memcpy(text, header.data, header.size);
     struct rf_host_port address;
-    return rf_host_port_parse(text, 80, &address, NULL) == 0 && address.host[0] != '\0' &&
+    return rf_host_port_parse(text, 80, &address, nullptr) == 0 && address.host[0] != '\0' &&
            (rf_host_is_ip(address.host) || is_listed("localhost", address.host) ||
             is_listed(info->advertise, address.host) || is_listed(info->http_hosts, address.host));
 }
@@ -272,7 +273,7 @@ static bool may_be_site(struct rf_slice host)
 static int check_origin(const struct rf_token *token, enum rf_access access, struct rf_slice host,
                         struct rf_slice origin, struct rf_error *err)
 {
-    if (access == RF_ACCESS_OPERATE && token != NULL) {
+    if (access == RF_ACCESS_OPERATE && token != nullptr) {
         return 0; /* a proxy may have changed Host */
     }
     struct rf_slice site = origin;
@@ -294,11 +295,11 @@ int rf_authorize_page(const struct rf_service_context *context, const struct rf_
                       enum rf_access access, struct rf_slice host, struct rf_slice origin,
                       struct rf_error *err)
 {
-    const int code = origin.data != NULL ? check_origin(token, access, host, origin, err) : 0;
+    const int code = origin.data != nullptr ? check_origin(token, access, host, origin, err) : 0;
     if (code < 0) {
         return code;
     }
-    if (context->principal.is_tls || token != NULL || access == RF_ACCESS_HEALTH) {
+    if (context->principal.is_tls || token != nullptr || access == RF_ACCESS_HEALTH) {
         return 0;
     }
     if ((rf_access_is_write(access) || may_be_site(host)) && !is_own_host(context->info, host)) {

@@ -80,8 +80,8 @@ static inline void rf_note_access(struct rf_client_state *client_state,
                                   const struct rf_token *token, enum rf_access access)
 {
     const bool is_monitor = access == RF_ACCESS_MONITOR;
-    client_state->has_token |= access > RF_ACCESS_PUBLIC && token != NULL;
-    client_state->is_granted |= access > RF_ACCESS_PUBLIC && (token != NULL || !is_monitor);
+    client_state->has_token |= access > RF_ACCESS_PUBLIC && token != nullptr;
+    client_state->is_granted |= access > RF_ACCESS_PUBLIC && (token != nullptr || !is_monitor);
     client_state->is_writer |= access == RF_ACCESS_REGISTER;
     client_state->is_monitor |= is_monitor;
 }

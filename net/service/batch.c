@@ -22,7 +22,7 @@ bool rf_batch_continue(struct rf_batch *batch, const struct rf_without *without,
         known_count += batch->is_known[i];
     }
     if (is_first && known_count < count) { /* most batches need no digests */
-        rf_ring_confirm_owners(ring, batch->digests, NULL, NULL, NULL, 0);
+        rf_ring_confirm_owners(ring, batch->digests, nullptr, nullptr, nullptr, 0);
     }
     if (known_count < count && known_count <= batch->known_count) {
         batch->extra_work += RF_BATCH_WORK_SIZE / 2;

@@ -122,8 +122,8 @@ static struct entry *entry_new(struct rf_change change)
     }
     size = MAX(size, sizeof(struct entry));
     struct entry *entry = malloc(size);
-    if (entry == NULL) {
-        return NULL;
+    if (entry == nullptr) {
+        return nullptr;
     }
     *entry = (struct entry){.at_ms = change.at_ms,
                             .digest_before = change.ring_before.digest,
@@ -134,7 +134,7 @@ static struct entry *entry_new(struct rf_change change)
                             .refs = 1};
     char *at = entry->texts;
     for (size_t i = 0; i < TEXTS_COUNT; i++) {
-        const bool is_present = rf_text_put(&at, *text_field(&change, i)) != NULL;
+        const bool is_present = rf_text_put(&at, *text_field(&change, i)) != nullptr;
         entry->present_texts |= (uint16_t)(is_present << i);
     }
     return entry;
@@ -167,7 +167,7 @@ static struct group *find_group(const struct rf_history *history, struct rf_slic
 {
     char text[RF_NAME_SIZE_MAX + 1];
     (void)snprintf(text, sizeof(text), "%.*s", (int)name.size, (const char *)name.data);
-    return strlen(text) == name.size ? rf_map_find(&history->groups, text, NULL) : NULL;
+    return strlen(text) == name.size ? rf_map_find(&history->groups, text, nullptr) : nullptr;
 }
 
 static void drop(struct rf_history *history, struct entry *entry)
@@ -192,13 +192,13 @@ static void raise_since(struct rf_history_span *span, uint64_t since_ms)
  * ring had a member. */
 static bool has_running_member(const struct group *group, const struct rf_catalog *catalog)
 {
-    if (catalog == NULL) {
+    if (catalog == nullptr) {
         const struct entry *last = RF_CONTAINER(group->entries.last, struct entry, in_group);
         return last->digest_after != 0;
     }
     const struct rf_group *listed = rf_catalog_group(catalog, group->name, strlen(group->name));
-    return listed != NULL && listed->members_count > listed->state_counts[RF_MEMBER_LEFT] +
-                                                         listed->state_counts[RF_MEMBER_FAILED];
+    return listed != nullptr && listed->members_count > listed->state_counts[RF_MEMBER_LEFT] +
+                                                            listed->state_counts[RF_MEMBER_FAILED];
 }
 
 /* Drops the oldest changes of a full history. Each group with a running member keeps an equal
@@ -217,7 +217,7 @@ static void trim(struct rf_history *history, const struct rf_catalog *catalog)
         running_count += group->is_running;
     }
     struct entry *next = RF_LIST_FIRST(&history->entries, struct entry, in_history);
-    for (struct entry *entry; history->size > TRIMMED_SIZE && (entry = next) != NULL;) {
+    for (struct entry *entry; history->size > TRIMMED_SIZE && (entry = next) != nullptr;) {
         next = RF_LIST_NEXT(entry, struct entry, in_history);
         if (!entry->group->is_running || entry->group->size * running_count > SHARES_SIZE) {
             (void)pthread_mutex_lock(&history->lock);
@@ -233,10 +233,11 @@ static bool append(struct rf_history *history, const struct rf_change *change)
 {
     struct entry *entry = entry_new(*change);
     (void)pthread_mutex_lock(&history->lock);
-    struct group *group = entry != NULL ? rf_map_get(&history->groups, offsetof(struct group, name),
-                                                     change->group, NULL)
-                                        : NULL;
-    if (group == NULL) {
+    struct group *group =
+        entry != nullptr
+            ? rf_map_get(&history->groups, offsetof(struct group, name), change->group, nullptr)
+            : nullptr;
+    if (group == nullptr) {
         raise_since(&history->span, change->at_ms);
         free(entry);
     } else {
@@ -251,14 +252,14 @@ static bool append(struct rf_history *history, const struct rf_change *change)
         }
     }
     (void)pthread_mutex_unlock(&history->lock);
-    return group != NULL;
+    return group != nullptr;
 }
 
 bool rf_history_restore(struct rf_history *history, const struct rf_change *change)
 {
     const bool is_appended = append(history, change);
     if (history->size > RF_HISTORY_SIZE_MAX) {
-        trim(history, NULL);
+        trim(history, nullptr);
     }
     return is_appended;
 }
@@ -275,16 +276,16 @@ void rf_history_restore_span(struct rf_history *history, const struct rf_history
 struct rf_history *rf_history_new(void)
 {
     struct rf_history *history = rf_alloc(sizeof(*history));
-    (void)pthread_mutex_init(&history->lock, NULL); /* cannot fail without attributes */
+    (void)pthread_mutex_init(&history->lock, nullptr); /* cannot fail without attributes */
     return history;
 }
 
 void rf_history_free(struct rf_history *history)
 {
-    if (history == NULL) {
+    if (history == nullptr) {
         return;
     }
-    while (history->entries.first != NULL) {
+    while (history->entries.first != nullptr) {
         drop(history, RF_CONTAINER(history->entries.first, struct entry, in_history));
     }
     rf_map_fini(&history->groups);
@@ -297,13 +298,13 @@ void rf_history_free(struct rf_history *history)
 /* The result borrows `zone`. */
 static struct rf_member_summary summary_of(const struct rf_member *member, char zone[RF_ZONE_SIZE])
 {
-    if (member == NULL) {
-        return (struct rf_member_summary){0};
+    if (member == nullptr) {
+        return (struct rf_member_summary){};
     }
     return (struct rf_member_summary){.addr = member->addr,
                                       .hash_key = member->hash_key,
-                                      .zone =
-                                          *rf_meta_zone(member->meta, zone) != '\0' ? zone : NULL,
+                                      .zone = *rf_meta_zone(member->meta, zone) != '\0' ? zone
+                                                                                        : nullptr,
                                       .disabled_points = member->disabled_points,
                                       .pins = member->pins,
                                       .weight = member->weight,
@@ -314,13 +315,13 @@ static struct rf_member_summary summary_of(const struct rf_member *member, char 
 
 static struct rf_ring_summary ring_of(const struct rf_group *group)
 {
-    return group == NULL ? (struct rf_ring_summary){0}
-                         : (struct rf_ring_summary){group->digest, group->spec_text};
+    return group == nullptr ? (struct rf_ring_summary){}
+                            : (struct rf_ring_summary){group->digest, group->spec_text};
 }
 
 static bool is_running(const struct rf_member *member)
 {
-    return member != NULL && rf_member_state_is_running(member->state);
+    return member != nullptr && rf_member_state_is_running(member->state);
 }
 
 static const char *own_reason_of(const struct rf_member *member)
@@ -332,9 +333,9 @@ static const char *own_reason_of(const struct rf_member *member)
 static const char *reason_of(const struct rf_member *before, const struct rf_member *after)
 {
     if (!is_running(before) && !is_running(after)) {
-        return NULL;
+        return nullptr;
     }
-    if (after == NULL) {
+    if (after == nullptr) {
         return "removed";
     }
     if (!is_running(before) || !is_running(after)) {
@@ -372,7 +373,7 @@ static const char *reason_of(const struct rf_member *before, const struct rf_mem
     if (rf_load_is_move(before, after)) {
         return "rebalanced";
     }
-    return rf_digest_member(before) != rf_digest_member(after) ? "updated" : NULL;
+    return rf_digest_member(before) != rf_digest_member(after) ? "updated" : nullptr;
 }
 
 /* The mark is a field of each running member. Returns NULL if it has not changed. */
@@ -386,37 +387,37 @@ static const char *rebalancing_reason_of(const struct rf_group_diff *diff)
             return new->is_rebalancing_off ? "rebalancing_off" : "rebalancing_on";
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void add_group(struct rf_history *history, const struct rf_group_diff *diff, uint64_t now_ms)
 {
     const struct rf_group *before = diff->before;
     const struct rf_group *after = diff->after;
-    const struct rf_group *group = after != NULL ? after : before;
-    RF_ASSERT(group != NULL);
+    const struct rf_group *group = after != nullptr ? after : before;
+    RF_ASSERT(group != nullptr);
     struct rf_change change = {.at_ms = now_ms,
                                .group = group->name,
                                .reason = "placement_changed",
                                .ring_before = ring_of(before),
                                .ring_after = ring_of(after)};
-    if (before != NULL && rf_placement_spec_compare(before->spec, group->spec) != 0) {
+    if (before != nullptr && rf_placement_spec_compare(before->spec, group->spec) != 0) {
         (void)append(history, &change);
     }
     change.reason = rebalancing_reason_of(diff);
-    if (change.reason != NULL) {
+    if (change.reason != nullptr) {
         (void)append(history, &change);
     }
     double mean = RF_LOAD_UNKNOWN;
     for (size_t i = 0; i < diff->members_count; i++) {
         const struct rf_member *old = diff->members[i].before;
         const struct rf_member *new = diff->members[i].after;
-        const struct rf_member *member = new != NULL ? new : old;
+        const struct rf_member *member = new != nullptr ? new : old;
         change.reason = reason_of(old, new);
-        if (change.reason != NULL && member != NULL) {
+        if (change.reason != nullptr && member != nullptr) {
             char zones[2][RF_ZONE_SIZE];
             change.id = member->id;
-            change.output = new != NULL ? new->output : NULL;
+            change.output = new != nullptr ? new->output : nullptr;
             char loads[RF_LOAD_MOVE_TEXT_SIZE];
             if (strcmp(change.reason, "rebalanced") == 0) {
                 change.output = rf_load_describe_move(before, old, new, &mean, loads);
@@ -461,7 +462,7 @@ static void extend_span(struct rf_history_span *span, uint64_t now_ms)
 bool rf_history_add(struct rf_history *history, const struct rf_catalog_diff *diff, uint64_t now_ms)
 {
     const struct rf_catalog *after = diff->after;
-    const enum rf_cluster_state state = rf_catalog_state(after, NULL);
+    const enum rf_cluster_state state = rf_catalog_state(after, nullptr);
     const uint64_t version = history->version;
     if (history->is_resumed) {
         for (size_t i = 0; i < diff->groups_count; i++) {
@@ -508,7 +509,7 @@ static void visit_all(struct entry **entries, size_t count, rf_history_visitor *
 static bool is_selected(const struct rf_history_query *query, const struct entry *entry)
 {
     return (query->id.size == 0 || has_id(entry, query->id)) &&
-           (query->readable.data == NULL ||
+           (query->readable.data == nullptr ||
             rf_patterns_match(query->readable, rf_slice_text(entry->group->name)));
 }
 
@@ -516,8 +517,8 @@ struct rf_history_span rf_history_read(struct rf_history *history,
                                        const struct rf_history_query *query,
                                        rf_history_visitor *visit, void *context)
 {
-    if (history == NULL) {
-        return (struct rf_history_span){0};
+    if (history == nullptr) {
+        return (struct rf_history_span){};
     }
     RF_ASSERT(query->limit <= RF_HISTORY_CHANGES_MAX);
     struct entry *entries[RF_HISTORY_CHANGES_MAX];
@@ -525,10 +526,10 @@ struct rf_history_span rf_history_read(struct rf_history *history,
     const bool is_all = query->group.size == 0;
     (void)pthread_mutex_lock(&history->lock);
     struct rf_history_span span = history->span;
-    const struct group *group = is_all ? NULL : find_group(history, query->group);
-    struct rf_list_link *link = group != NULL ? group->entries.last : NULL;
+    const struct group *group = is_all ? nullptr : find_group(history, query->group);
+    struct rf_list_link *link = group != nullptr ? group->entries.last : nullptr;
     link = is_all ? history->entries.last : link;
-    for (size_t i = 0; link != NULL && count < query->limit && i < SCAN_MAX; i++) {
+    for (size_t i = 0; link != nullptr && count < query->limit && i < SCAN_MAX; i++) {
         struct entry *entry = is_all ? RF_CONTAINER(link, struct entry, in_history)
                                      : RF_CONTAINER(link, struct entry, in_group);
         if (is_selected(query, entry)) {
@@ -536,7 +537,7 @@ struct rf_history_span rf_history_read(struct rf_history *history,
         }
         link = link->previous;
     }
-    if (group != NULL) {
+    if (group != nullptr) {
         /* A group has all changes after its oldest, whatever other groups have lost. But gaps
          * before the oldest listed gap may have been forgotten. */
         const uint64_t oldest_ms =
@@ -557,18 +558,18 @@ bool rf_history_follow(struct rf_history *history, uint64_t *version, rf_history
     *ret_span = history->span;
     size_t count = 0;
     struct rf_list_link *link = history->entries.last;
-    for (; link != NULL && RF_CONTAINER(link, struct entry, in_history)->version > *version;
+    for (; link != nullptr && RF_CONTAINER(link, struct entry, in_history)->version > *version;
          link = link->previous) {
         count++;
     }
-    struct entry **entries = count > 0 ? calloc(count, sizeof(const void *)) : NULL;
-    if (entries == NULL) {
+    struct entry **entries = count > 0 ? calloc(count, sizeof(const void *)) : nullptr;
+    if (entries == nullptr) {
         (void)pthread_mutex_unlock(&history->lock);
         return count == 0;
     }
     link = history->entries.last;
     for (size_t i = count; i-- > 0; link = link->previous) {
-        RF_ASSERT(link != NULL);
+        RF_ASSERT(link != nullptr);
         entries[i] = hold(RF_CONTAINER(link, struct entry, in_history));
     }
     *version = history->version;

@@ -42,7 +42,7 @@ static void add_u64(struct rows *rows, const char *name, uint64_t value)
 
 void rf_info_counters(const struct rf_info_source *source, struct rf_info_counters *ret_counters)
 {
-    *ret_counters = (struct rf_info_counters){0};
+    *ret_counters = (struct rf_info_counters){};
     for (int i = 0; i < RF_INFO_VIEWS_MAX; i++) {
         const struct rf_counters_view *view = &source->others[i];
         rf_counters_add_to(view->counters, view->count, ret_counters->values + ret_counters->count);
@@ -61,7 +61,7 @@ void rf_info_counters(const struct rf_info_source *source, struct rf_info_counte
 
 void rf_info_latency(const struct rf_info_source *source, struct rf_histogram *ret_latency)
 {
-    *ret_latency = (struct rf_histogram){0};
+    *ret_latency = (struct rf_histogram){};
     for (unsigned i = 0; i < source->workers_count; i++) {
         rf_histogram_merge(ret_latency, source->latencies[i]);
     }
@@ -70,14 +70,14 @@ void rf_info_latency(const struct rf_info_source *source, struct rf_histogram *r
 void rf_info_requests(const struct rf_info_source *source, struct rf_info_requests *ret_requests)
 {
     enum { COUNT = RF_VIAS_COUNT * RF_METHODS_COUNT * RF_CODES_COUNT };
-    uint64_t sums[COUNT] = {0};
+    uint64_t sums[COUNT] = {};
     for (unsigned i = 0; i < source->workers_count; i++) {
         rf_counters_add_to(&source->counters[i]->requests, COUNT, sums);
     }
-    if (source->dns_requests != NULL) {
+    if (source->dns_requests != nullptr) {
         rf_counters_add_to(source->dns_requests, COUNT, sums);
     }
-    if (source->admin_requests != NULL) {
+    if (source->admin_requests != nullptr) {
         rf_counters_add_to(source->admin_requests, COUNT, sums);
     }
     static_assert(sizeof(sums) == sizeof(ret_requests->counts), "the same layout");
@@ -88,8 +88,8 @@ void rf_info_requests(const struct rf_info_source *source, struct rf_info_reques
 static void add_requests(struct rows *rows, const struct rf_info_source *source)
 {
     struct rf_info_requests requests;
-    uint64_t by_method[RF_METHODS_COUNT] = {0};
-    uint64_t by_code[RF_CODES_COUNT] = {0};
+    uint64_t by_method[RF_METHODS_COUNT] = {};
+    uint64_t by_code[RF_CODES_COUNT] = {};
     rf_info_requests(source, &requests);
     for (int via = 0; via < RF_VIAS_COUNT; via++) {
         for (int method = 0; method < RF_METHODS_COUNT; method++) {
@@ -135,7 +135,7 @@ static void add_health(struct rows *rows, const struct rf_info_source *source,
     add_u64(rows, "publication_stalled", rf_catalog_is_stalled(catalog));
     add_u64(rows, "overdue_groups", catalog->overdue_count);
     const char *hung_thread = atomic_load(&source->hung_thread);
-    if (hung_thread != NULL) {
+    if (hung_thread != nullptr) {
         add_text(rows, "hung_thread", hung_thread);
     }
 }
@@ -144,7 +144,7 @@ static void add_health(struct rows *rows, const struct rf_info_source *source,
 static void add_warm_up(struct rows *rows, const struct rf_info_source *source,
                         const struct rf_catalog *catalog)
 {
-    if (rf_catalog_state(catalog, NULL) != RF_CLUSTER_CURRENT ||
+    if (rf_catalog_state(catalog, nullptr) != RF_CLUSTER_CURRENT ||
         catalog->wait_s <= catalog->freshness.current_s) {
         return;
     }
@@ -194,7 +194,7 @@ static void add_latency(struct rows *rows, const struct rf_info_source *source)
 static void add_lost_groups(struct rows *rows, const struct rf_exits *exits, uint64_t now_ns)
 {
     size_t count = 0;
-    for (size_t i = 0; exits != NULL && i < exits->count; i++) {
+    for (size_t i = 0; exits != nullptr && i < exits->count; i++) {
         const struct rf_group_exits *entry = &exits->groups[i];
         if (rf_group_exits_show_loss(entry, now_ns) && count++ == 0) {
             add_text(rows, "first_lost_group", entry->group);
@@ -288,11 +288,11 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     (void)snprintf(instance, sizeof(instance), "%016" PRIx64, source->instance);
     add_text(&rows, "instance", instance);
     const char *gossip = atomic_load_explicit(&source->gossip, memory_order_acquire);
-    if (gossip != NULL) {
+    if (gossip != nullptr) {
         add_text(&rows, "gossip", gossip);
     }
-    add_u64(&rows, "joined", rf_catalog_state(catalog, NULL) == RF_CLUSTER_CURRENT);
-    add_text(&rows, "cluster_state", rf_cluster_state_name(rf_catalog_state(catalog, NULL)));
+    add_u64(&rows, "joined", rf_catalog_state(catalog, nullptr) == RF_CLUSTER_CURRENT);
+    add_text(&rows, "cluster_state", rf_cluster_state_name(rf_catalog_state(catalog, nullptr)));
     add_u64(&rows, "version", catalog->version);
     add_text(&rows, "digest", digest);
     add_text(&rows, "placement", RF_PLACEMENT_SPEC_TEXT(catalog->default_spec));

@@ -42,23 +42,23 @@ static const char *message_of(const struct rf_catalog *catalog, enum rf_cluster_
                               const struct rf_group *group)
 {
     if (RF_LIKELY(state < RF_CLUSTER_STALE)) {
-        return NULL;
+        return nullptr;
     }
     if (rf_catalog_is_stalled(catalog)) {
         return OVERDUE;
     }
-    if (group != NULL && group->is_overdue) {
+    if (group != nullptr && group->is_overdue) {
         return "this registry has not published the latest change of the group; retry, or run "
                "regfast doctor";
     }
-    if (group != NULL && rf_catalog_has_stale_imports(catalog, group)) {
+    if (group != nullptr && rf_catalog_has_stale_imports(catalog, group)) {
         return external_messages[RF_MEMBER_ETCD_IMPORT];
     }
-    if (group != NULL && group->has_gossip && catalog->freshness.awaits_gossip &&
+    if (group != nullptr && group->has_gossip && catalog->freshness.awaits_gossip &&
         rf_freshness_state(catalog->freshness, group->wait_s) < RF_CLUSTER_STALE) {
         return AWAITS_GOSSIP;
     }
-    if (group == NULL || !rf_source_is_external(group->source)) {
+    if (group == nullptr || !rf_source_is_external(group->source)) {
         return messages[state];
     }
     if (rf_group_is_partial(group)) {
@@ -81,7 +81,7 @@ static const char *external_message(const struct rf_catalog *catalog, enum rf_cl
             return external_messages[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct rf_result answer(const struct rf_catalog *catalog, enum rf_cluster_state state,
@@ -101,10 +101,10 @@ static const struct rf_group *find_ring(const struct rf_group *group, enum rf_ne
 {
     if (RF_UNLIKELY(need == RF_NEED_SHARES)) {
         group = rf_group_for_shares(group);
-        return rf_ring_has_shares(group->ring) ? group : NULL;
+        return rf_ring_has_shares(group->ring) ? group : nullptr;
     }
     group = rf_group_for_lookups(group);
-    return group->ring != NULL ? group : NULL;
+    return group->ring != nullptr ? group : nullptr;
 }
 
 static struct rf_result answer_with_ring(const struct rf_catalog *catalog,
@@ -112,7 +112,7 @@ static struct rf_result answer_with_ring(const struct rf_catalog *catalog,
                                          enum rf_need need)
 {
     const struct rf_group *found = find_ring(group, need);
-    if (RF_LIKELY(found != NULL)) {
+    if (RF_LIKELY(found != nullptr)) {
         return answer(catalog, state, found);
     }
     struct rf_result result = unavailable(state, rf_ring_unbuilt);
@@ -122,7 +122,7 @@ static struct rf_result answer_with_ring(const struct rf_catalog *catalog,
 
 static bool can_answer(const struct rf_group *group, enum rf_cluster_state state, enum rf_need need)
 {
-    return group != NULL && (need == RF_NEED_MEMBERS || group->in_ring_count > 0) &&
+    return group != nullptr && (need == RF_NEED_MEMBERS || group->in_ring_count > 0) &&
            state != RF_CLUSTER_UNAVAILABLE;
 }
 
@@ -137,24 +137,24 @@ struct rf_result rf_service_resolve(const struct rf_catalog *catalog, struct rf_
     if (state >= RF_CLUSTER_STALE) { /* other registries may know the group */
         return unavailable(state, message_of(catalog, state, group));
     }
-    if (group == NULL && catalog->freshness.has_unpublished) {
+    if (group == nullptr && catalog->freshness.has_unpublished) {
         return unavailable(state, OVERDUE);
     }
-    if (group == NULL && rf_freshness_may_lack(&catalog->freshness, name)) {
+    if (group == nullptr && rf_freshness_may_lack(&catalog->freshness, name)) {
         const char *away = external_message(catalog, RF_CLUSTER_STALE);
         const char *own = catalog->freshness.awaits_hold     ? AWAITS_HOLD
                           : catalog->freshness.is_warming_up ? STARTED_RECENTLY
                                                              : AWAITS_GOSSIP;
-        return unavailable(state, away != NULL ? away : own);
+        return unavailable(state, away != nullptr ? away : own);
     }
     if (catalog->groups_count == 0) { /* the first real catalog lists the registry itself */
         return unavailable(state, STARTING);
     }
-    return (struct rf_result){.code = RF_CODE_NOT_FOUND,
-                              .state = state,
-                              .is_ring_empty = group != NULL,
-                              .message = group == NULL ? "no such group"
-                                                       : "no member of the group is in its ring"};
+    return (struct rf_result){
+        .code = RF_CODE_NOT_FOUND,
+        .state = state,
+        .is_ring_empty = group != nullptr,
+        .message = group == nullptr ? "no such group" : "no member of the group is in its ring"};
 }
 
 struct rf_result rf_service_find(const struct rf_catalog *catalog, struct rf_slice name,
@@ -190,7 +190,7 @@ struct rf_result rf_service_use(const struct rf_service_context *context, struct
     const struct rf_group *group = rf_catalog_group(catalog, name.data, name.size);
     if (can_answer(group, rf_catalog_state(catalog, group), need)) {
         const struct rf_group *found = find_ring(group, need);
-        if (RF_UNLIKELY(found == NULL)) {
+        if (RF_UNLIKELY(found == nullptr)) {
             rf_service_request_ring(context, group);
         } else if (found->spec.placement != RF_PLACEMENT_V2) {
             rf_group_touch(catalog, found, context->now_ns);
@@ -207,7 +207,7 @@ struct rf_result rf_service_find_member(const struct rf_catalog *catalog, struct
         return found;
     }
     const struct rf_member *member = rf_group_member(found.group, id);
-    if (member != NULL) {
+    if (member != nullptr) {
         *ret_member = member;
         return found;
     }
@@ -234,11 +234,11 @@ struct rf_result rf_service_list(const struct rf_catalog *catalog)
         (catalog->freshness.has_unpublished || rf_catalog_is_stalled(catalog))) {
         return (struct rf_result){.state = RF_CLUSTER_STALE, .message = OVERDUE};
     }
-    if (state < RF_CLUSTER_STALE && away != NULL) {
+    if (state < RF_CLUSTER_STALE && away != nullptr) {
         return (struct rf_result){.state = RF_CLUSTER_STALE, .message = away};
     }
     return state == RF_CLUSTER_UNAVAILABLE ? unavailable(state, messages[state])
-                                           : answer(catalog, state, NULL);
+                                           : answer(catalog, state, nullptr);
 }
 
 enum rf_cluster_state rf_service_worst_state(const struct rf_catalog *catalog)
@@ -250,11 +250,11 @@ enum rf_cluster_state rf_service_worst_state(const struct rf_catalog *catalog)
 /* The least text of a pattern that is greater than `name`; absent if there is none. */
 static struct rf_slice next_pattern(struct rf_slice patterns, struct rf_slice name)
 {
-    struct rf_slice least = {0};
+    struct rf_slice least = {};
     while (patterns.size > 0) {
         const struct rf_slice text = rf_patterns_take(&patterns).text;
         if (rf_slice_compare(text, name) > 0 &&
-            (least.data == NULL || rf_slice_compare(text, least) < 0)) {
+            (least.data == nullptr || rf_slice_compare(text, least) < 0)) {
             least = text;
         }
     }
@@ -264,18 +264,18 @@ static struct rf_slice next_pattern(struct rf_slice patterns, struct rf_slice na
 const struct rf_group *rf_group_list_next(struct rf_group_list *list)
 {
     const struct rf_group *group = rf_tree_next(&list->cursor);
-    while (group != NULL && list->patterns.data != NULL) {
+    while (group != nullptr && list->patterns.data != nullptr) {
         const struct rf_slice name = rf_slice(group->name, group->name_size);
         if (rf_patterns_match(list->patterns, name)) {
             break;
         }
         const struct rf_slice next = next_pattern(list->patterns, name);
-        if (next.data == NULL) {
-            return NULL;
+        if (next.data == nullptr) {
+            return nullptr;
         }
         list->cursor = rf_tree_select(list->catalog->groups, next, 0);
         group = rf_catalog_group(list->catalog, next.data, next.size);
-        group = group != NULL ? group : rf_tree_next(&list->cursor);
+        group = group != nullptr ? group : rf_tree_next(&list->cursor);
     }
     return group;
 }
@@ -305,16 +305,16 @@ const char *rf_service_unready_reason(const struct rf_service_context *context)
     if (catalog->groups_count == 0) {
         return STARTING;
     }
-    if (atomic_load(&context->info->hung_thread) != NULL) {
+    if (atomic_load(&context->info->hung_thread) != nullptr) {
         return "a thread of this registry hangs; restart it";
     }
-    const char *own = message_of(catalog, rf_catalog_state(catalog, NULL), NULL);
-    return own != NULL ? own : external_message(catalog, RF_CLUSTER_UNAVAILABLE);
+    const char *own = message_of(catalog, rf_catalog_state(catalog, nullptr), nullptr);
+    return own != nullptr ? own : external_message(catalog, RF_CLUSTER_UNAVAILABLE);
 }
 
 bool rf_service_is_starting(const struct rf_service_context *context, uint64_t wait_ns)
 {
-    return rf_catalog_state(context->catalog, NULL) == RF_CLUSTER_UNAVAILABLE &&
+    return rf_catalog_state(context->catalog, nullptr) == RF_CLUSTER_UNAVAILABLE &&
            !context->is_stopping && context->now_ns < context->info->started_ns + wait_ns;
 }
 
@@ -340,7 +340,7 @@ size_t rf_service_owners(const struct rf_service_context *context, const struct 
         return rf_ring_owners_counted(group->ring, hash, count, ret_slots, work);
     }
     struct rf_balancer *balancer = rf_balancers_use(context->balancers, group, context->now_ns);
-    if (balancer == NULL) {
+    if (balancer == nullptr) {
         return 0;
     }
     count = rf_balancer_across_zones(balancer, hash, count, ret_slots);

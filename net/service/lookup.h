@@ -85,9 +85,9 @@ struct rf_result rf_service_find_member(const struct rf_catalog *catalog, struct
 /* Whether a long poll of the group with this name should wait for it to appear. */
 static inline bool rf_service_is_awaited(const struct rf_catalog *catalog, struct rf_slice name)
 {
-    return name.size > 0 && rf_catalog_group(catalog, name.data, name.size) == NULL &&
+    return name.size > 0 && rf_catalog_group(catalog, name.data, name.size) == nullptr &&
            rf_freshness_may_lack(&catalog->freshness, name) &&
-           rf_catalog_state(catalog, NULL) < RF_CLUSTER_STALE;
+           rf_catalog_state(catalog, nullptr) < RF_CLUSTER_STALE;
 }
 
 /*

@@ -5,7 +5,7 @@
 static struct rf_departed *departed_of(struct rf_member_list *list, const struct rf_member *member)
 {
     if (rf_member_state_is_running(member->state)) {
-        return NULL;
+        return nullptr;
     }
     return member->state == RF_MEMBER_FAILED ? &list->failed : &list->left;
 }
@@ -30,7 +30,7 @@ static void add(struct rf_departed *departed, const struct rf_member *member)
 
 static bool is_omitted(const struct rf_departed *departed, const struct rf_member *member)
 {
-    if (departed == NULL || departed->omitted_count == 0) {
+    if (departed == nullptr || departed->omitted_count == 0) {
         return false;
     }
     const struct rf_member *last = departed->newest[RF_DEPARTED_LISTED_MAX - 1];
@@ -49,7 +49,7 @@ void rf_member_list_init(struct rf_member_list *list, const struct rf_group *gro
     }
     RF_GROUP_EACH(member, group) {
         struct rf_departed *departed = departed_of(list, member);
-        if (departed != NULL && rf_member_filter_matches(filter, member)) {
+        if (departed != nullptr && rf_member_filter_matches(filter, member)) {
             add(departed, member);
         }
     }
@@ -70,7 +70,7 @@ const struct rf_member *rf_member_list_next(struct rf_member_list *list)
     const struct rf_member *member;
     do {
         member = rf_group_next(&list->cursor);
-    } while (member != NULL && !is_listed(list, member));
+    } while (member != nullptr && !is_listed(list, member));
     return member;
 }
 

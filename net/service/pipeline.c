@@ -24,20 +24,20 @@ __attribute__((flatten, noinline)) static size_t hash_keys(struct rf_pipeline *r
     for (size_t i = 0; i < pipeline->count; i++) {
         struct rf_lookup *lookup = &pipeline->lookups[i];
         const struct rf_group *group = pipeline->groups[i];
-        lookup->owner = NULL;
+        lookup->owner = nullptr;
         lookup->work = 0;
-        if (RF_UNLIKELY(group == NULL)) {
+        if (RF_UNLIKELY(group == nullptr)) {
             continue;
         }
         const enum rf_cluster_state state = rf_catalog_state(catalog, group);
-        const bool is_empty = RF_UNLIKELY(group->ring == NULL) && group->in_ring_count == 0;
+        const bool is_empty = RF_UNLIKELY(group->ring == nullptr) && group->in_ring_count == 0;
         if (RF_UNLIKELY(is_empty || state == RF_CLUSTER_UNAVAILABLE)) {
-            pipeline->groups[i] = NULL;
+            pipeline->groups[i] = nullptr;
             continue;
         }
         group = rf_group_for_lookups(group);
-        if (RF_UNLIKELY(group->ring == NULL)) {
-            pipeline->groups[i] = NULL;
+        if (RF_UNLIKELY(group->ring == nullptr)) {
+            pipeline->groups[i] = nullptr;
             return i + 1;
         }
         lookup->mark = rf_reply_mark_of(state);
@@ -62,7 +62,7 @@ __attribute__((flatten, noinline)) static size_t hash_keys(struct rf_pipeline *r
 
 static inline void prefetch_layers(const struct rf_pipeline *pipeline, size_t i)
 {
-    if (i >= pipeline->count || pipeline->groups[i] == NULL) {
+    if (i >= pipeline->count || pipeline->groups[i] == nullptr) {
         return;
     }
     const struct rf_ring *ring = pipeline->groups[i]->ring;
@@ -97,7 +97,7 @@ static size_t find_owners(struct rf_pipeline *restrict pipeline,
         }
         struct rf_lookup *lookup = &pipeline->lookups[i];
         const struct rf_group *group = pipeline->groups[i];
-        if (RF_UNLIKELY(group == NULL)) {
+        if (RF_UNLIKELY(group == nullptr)) {
             continue;
         }
         if (RF_UNLIKELY(group->spec.placement != RF_PLACEMENT_V2)) {
@@ -130,7 +130,7 @@ void rf_pipeline_run(struct rf_pipeline *pipeline, const struct rf_service_conte
     const bool has_scans = targets.lines_count < pipeline->count;
     pipeline->count = find_owners(pipeline, context, work_max, has_scans);
     for (size_t i = 0; i < pipeline->count; i++) {
-        if (pipeline->lookups[i].owner != NULL) {
+        if (pipeline->lookups[i].owner != nullptr) {
             __builtin_prefetch(pipeline->lookups[i].owner);
         }
     }

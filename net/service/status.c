@@ -22,13 +22,13 @@ struct rf_status_snapshot *rf_status_snapshot_new(void)
     struct rf_status_snapshot *status = rf_alloc(sizeof(*status));
     status->history = rf_history_new();
     status->hot_keys = rf_hot_keys_new();
-    (void)pthread_mutex_init(&status->lock, NULL); /* cannot fail without attributes */
+    (void)pthread_mutex_init(&status->lock, nullptr); /* cannot fail without attributes */
     return status;
 }
 
 void rf_status_snapshot_free(struct rf_status_snapshot *status)
 {
-    if (status != NULL) {
+    if (status != nullptr) {
         rf_history_free(status->history);
         rf_hot_keys_free(status->hot_keys);
         (void)pthread_mutex_destroy(&status->lock);
@@ -38,12 +38,12 @@ void rf_status_snapshot_free(struct rf_status_snapshot *status)
 
 struct rf_history *rf_status_snapshot_history(struct rf_status_snapshot *status)
 {
-    return status != NULL ? status->history : NULL;
+    return status != nullptr ? status->history : nullptr;
 }
 
 struct rf_hot_keys *rf_status_snapshot_hot_keys(struct rf_status_snapshot *status)
 {
-    return status != NULL ? status->hot_keys : NULL;
+    return status != nullptr ? status->hot_keys : nullptr;
 }
 
 static void copy(struct rf_status_snapshot *status, void *to, const void *from, size_t size)
@@ -80,8 +80,8 @@ void rf_status_snapshot_set_refusal(struct rf_status_snapshot *status,
 void rf_status_snapshot_read_digests(struct rf_status_snapshot *status,
                                      struct rf_registry_digests *ret_digests)
 {
-    *ret_digests = (struct rf_registry_digests){0};
-    if (status != NULL) {
+    *ret_digests = (struct rf_registry_digests){};
+    if (status != nullptr) {
         copy(status, ret_digests, &status->digests, sizeof(*ret_digests));
     }
 }
@@ -89,8 +89,8 @@ void rf_status_snapshot_read_digests(struct rf_status_snapshot *status,
 void rf_status_snapshot_read_externals(struct rf_status_snapshot *status,
                                        struct rf_externals *ret_externals)
 {
-    *ret_externals = (struct rf_externals){0};
-    if (status != NULL) {
+    *ret_externals = (struct rf_externals){};
+    if (status != nullptr) {
         copy(status, ret_externals, &status->externals, sizeof(*ret_externals));
     }
 }
@@ -98,8 +98,8 @@ void rf_status_snapshot_read_externals(struct rf_status_snapshot *status,
 void rf_status_snapshot_read_hosts(struct rf_status_snapshot *status,
                                    struct rf_hosts_status *ret_hosts)
 {
-    *ret_hosts = (struct rf_hosts_status){0};
-    if (status != NULL) {
+    *ret_hosts = (struct rf_hosts_status){};
+    if (status != nullptr) {
         copy(status, ret_hosts, &status->hosts, sizeof(*ret_hosts));
     }
 }
@@ -107,8 +107,8 @@ void rf_status_snapshot_read_hosts(struct rf_status_snapshot *status,
 void rf_status_snapshot_read_refusal(struct rf_status_snapshot *status,
                                      struct rf_quota_refusal *ret_refusal)
 {
-    *ret_refusal = (struct rf_quota_refusal){0};
-    if (status != NULL) {
+    *ret_refusal = (struct rf_quota_refusal){};
+    if (status != nullptr) {
         copy(status, ret_refusal, &status->refusal, sizeof(*ret_refusal));
     }
 }

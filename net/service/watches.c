@@ -42,7 +42,7 @@ void rf_watches_init(struct rf_watches *watches, struct rf_server_counters *coun
 void rf_watches_fini(struct rf_watches *watches)
 {
     RF_ASSERT(watches->count == 0 && watches->groups.count == 0);
-    RF_ASSERT(watches->queue.first == NULL);
+    RF_ASSERT(watches->queue.first == nullptr);
     rf_hash_table_fini(&watches->groups);
 }
 
@@ -59,25 +59,25 @@ bool rf_watches_are_active(const struct rf_watches *watches)
 static struct rf_watched *find_watched(const struct rf_watches *watches, struct rf_slice name)
 {
     struct rf_hash_table_link *link = rf_hash_table_find(&watches->groups, rf_journal_hash(name));
-    for (; link != NULL; link = rf_hash_table_next(link)) {
+    for (; link != nullptr; link = rf_hash_table_next(link)) {
         struct rf_watched *watched = RF_CONTAINER(link, struct rf_watched, by_name);
         if (watched->name_size == name.size && memcmp(watched->name, name.data, name.size) == 0) {
             return watched;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct rf_watched *make_watched(struct rf_watches *watches, struct rf_slice name)
 {
     struct rf_watched *watched = find_watched(watches, name);
-    if (watched != NULL) {
+    if (watched != nullptr) {
         return watched;
     }
     watched = calloc(1, sizeof(*watched) + name.size);
-    if (watched == NULL || !rf_hash_table_reserve(&watches->groups)) {
+    if (watched == nullptr || !rf_hash_table_reserve(&watches->groups)) {
         free(watched);
-        return NULL;
+        return nullptr;
     }
     watched->owner = watches;
     watched->name_size = name.size;
@@ -91,7 +91,7 @@ static void leave_lane(struct rf_watched *watched)
 {
     struct rf_watch_lane *lane = watched->lane;
     rf_list_remove(&lane->groups, &watched->in_lane);
-    watched->lane = NULL;
+    watched->lane = nullptr;
     if (lane->groups_left > --lane->groups_count) {
         lane->groups_left = lane->groups_count;
     }
@@ -99,12 +99,12 @@ static void leave_lane(struct rf_watched *watched)
 
 static void drop_watched(struct rf_watches *watches, struct rf_watched *watched)
 {
-    if (watched->lane != NULL) {
+    if (watched->lane != nullptr) {
         leave_lane(watched);
     }
     for (size_t i = 0; i < watches->charges_count; i++) {
         if (watches->charges[i].group == watched) {
-            watches->charges[i].group = NULL;
+            watches->charges[i].group = nullptr;
         }
     }
     if (watches->scan_group == watched) {
@@ -121,7 +121,7 @@ static void drop_watched(struct rf_watches *watches, struct rf_watched *watched)
 
 void rf_watches_resume(struct rf_watches *watches, struct rf_client_state *client_state)
 {
-    if (rf_watch_first_due(client_state) != NULL) {
+    if (rf_watch_first_due(client_state) != nullptr) {
         rf_list_set(&watches->queue, &client_state->in_queue, true);
     }
 }
@@ -130,8 +130,8 @@ struct rf_client_state *rf_watches_take(struct rf_watches *watches)
 {
     struct rf_client_state *client_state =
         RF_LIST_FIRST(&watches->queue, struct rf_client_state, in_queue);
-    if (client_state != NULL) {
-        RF_ASSERT(rf_watch_first_due(client_state) != NULL);
+    if (client_state != nullptr) {
+        RF_ASSERT(rf_watch_first_due(client_state) != nullptr);
         rf_list_set(&watches->queue, &client_state->in_queue, false);
     }
     return client_state;
@@ -171,7 +171,7 @@ int rf_watch_start(struct rf_watches *watches, struct rf_client_state *client_st
             RF_WATCHES_WORKER_MAX);
     }
     struct rf_watched *watched = make_watched(watches, group);
-    if (watched == NULL) {
+    if (watched == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for a new watch; retry later");
     }
     *watch = (struct rf_watch){
@@ -198,7 +198,7 @@ void rf_watch_end(struct rf_watches *watches, struct rf_watch *watch)
     }
     rf_list_remove(watch->is_due ? &client_state->due_watches : &client_state->other_watches,
                    &watch->in_client_state);
-    if (client_state->due_watches.first == NULL) {
+    if (client_state->due_watches.first == nullptr) {
         rf_list_set(&watches->queue, &client_state->in_queue, false);
     }
     rf_list_remove(&watched->watches, &watch->in_group);
@@ -214,7 +214,7 @@ void rf_watch_end(struct rf_watches *watches, struct rf_watch *watch)
 void rf_watches_end(struct rf_watches *watches, struct rf_client_state *client_state)
 {
     while (client_state->watches_count > 0) {
-        const struct rf_list *list = client_state->due_watches.first != NULL
+        const struct rf_list *list = client_state->due_watches.first != nullptr
                                          ? &client_state->due_watches
                                          : &client_state->other_watches;
         rf_watch_end(watches, RF_CONTAINER(list->first, struct rf_watch, in_client_state));
@@ -229,7 +229,7 @@ uint64_t rf_watched_version(const struct rf_catalog *catalog, struct rf_slice na
         return catalog->version;
     }
     const struct rf_group *group = rf_catalog_group(catalog, name.data, name.size);
-    return group == NULL ? 0 : group->version;
+    return group == nullptr ? 0 : group->version;
 }
 
 enum rf_cluster_state rf_watched_state(const struct rf_watched *watched,
@@ -238,8 +238,8 @@ enum rf_cluster_state rf_watched_state(const struct rf_watched *watched,
 {
     const enum rf_cluster_state state = rf_catalog_state(catalog, group);
     const struct rf_slice name = rf_slice(watched->name, watched->name_size);
-    const bool may_exist = group == NULL && (rf_freshness_may_lack(&catalog->freshness, name) ||
-                                             catalog->groups_count == 0);
+    const bool may_exist = group == nullptr && (rf_freshness_may_lack(&catalog->freshness, name) ||
+                                                catalog->groups_count == 0);
     return may_exist && state < RF_CLUSTER_STALE ? RF_CLUSTER_STALE : state;
 }
 
@@ -254,7 +254,7 @@ static void check_group(struct rf_watches *watches, const struct rf_catalog *cat
     const bool is_changed = version != watched->version || state != watched->state;
     watched->version = version;
     watched->state = state;
-    if (is_changed && watched->lane == NULL) {
+    if (is_changed && watched->lane == nullptr) {
         const uint64_t least_ns = (uint64_t)watched->watches_count * WATCH_COST_NS_MIN;
         const uint64_t cost_ns = watched->cost_ns > least_ns ? watched->cost_ns : least_ns;
         watched->lane = &watches->lanes[(cost_ns >= CHEAP_COST_NS) + (cost_ns >= MEDIUM_COST_NS)];
@@ -266,7 +266,7 @@ static void check_group(struct rf_watches *watches, const struct rf_catalog *cat
 static void check_hash(struct rf_watches *watches, const struct rf_catalog *catalog, uint32_t hash)
 {
     struct rf_hash_table_link *link = rf_hash_table_find(&watches->groups, hash);
-    for (; link != NULL; link = rf_hash_table_next(link)) {
+    for (; link != nullptr; link = rf_hash_table_next(link)) {
         check_group(watches, catalog, RF_CONTAINER(link, struct rf_watched, by_name));
     }
 }
@@ -292,12 +292,12 @@ static void read_journal(struct rf_watches *watches, const struct rf_catalog *ca
 static void scan_groups(struct rf_watches *watches, const struct rf_catalog *catalog,
                         uint64_t now_ns)
 {
-    if (watches->scan_group == NULL && watches->needs_scan && watches->scan_ns <= now_ns) {
+    if (watches->scan_group == nullptr && watches->needs_scan && watches->scan_ns <= now_ns) {
         watches->needs_scan = false;
         watches->scan_ns = now_ns + watches->groups.count * RF_WATCH_SCAN_NS;
         watches->scan_group = RF_LIST_FIRST(&watches->scan, struct rf_watched, scan);
     }
-    for (int i = 0; i < RF_WATCH_SCAN_ROUND_MAX && watches->scan_group != NULL; i++) {
+    for (int i = 0; i < RF_WATCH_SCAN_ROUND_MAX && watches->scan_group != nullptr; i++) {
         check_group(watches, catalog, watches->scan_group);
         watches->scan_group = RF_LIST_NEXT(watches->scan_group, struct rf_watched, scan);
     }
@@ -312,13 +312,13 @@ void rf_watches_published(struct rf_watches *watches)
 
 static bool is_passing(const struct rf_watch_lane *lane)
 {
-    return lane->next != NULL || lane->groups_left > 0;
+    return lane->next != nullptr || lane->groups_left > 0;
 }
 
 /* Advances a lane's pass by one watch. Returns whether that became due. */
 static bool step_lane(struct rf_watches *watches, struct rf_watch_lane *lane)
 {
-    if (lane->next == NULL) {
+    if (lane->next == nullptr) {
         struct rf_watched *watched = RF_CONTAINER(lane->groups.first, struct rf_watched, in_lane);
         lane->groups_left--;
         leave_lane(watched);
@@ -327,7 +327,8 @@ static bool step_lane(struct rf_watches *watches, struct rf_watch_lane *lane)
         lane->watches_left = watched->watches_count;
     }
     struct rf_watch *watch = lane->next;
-    lane->next = --lane->watches_left > 0 ? RF_LIST_NEXT(watch, struct rf_watch, in_group) : NULL;
+    lane->next =
+        --lane->watches_left > 0 ? RF_LIST_NEXT(watch, struct rf_watch, in_group) : nullptr;
     if (watch->is_due) {
         return false;
     }
@@ -376,7 +377,7 @@ void rf_watches_charge(struct rf_watches *watches, uint64_t cost_ns, uint64_t no
         const uint64_t part_ns = cost_ns / watches->charges_count;
         struct rf_watch_lane *lane = &watches->lanes[watches->charges[i].lane];
         lane->ready_ns = rf_pace_ns(lane->ready_ns, now_ns, part_ns);
-        if (watches->charges[i].group != NULL) {
+        if (watches->charges[i].group != nullptr) {
             watches->charges[i].group->cost_ns += part_ns;
         }
     }
@@ -385,7 +386,8 @@ void rf_watches_charge(struct rf_watches *watches, uint64_t cost_ns, uint64_t no
 
 uint64_t rf_watches_deadline_ns(const struct rf_watches *watches)
 {
-    if (watches->queue.first != NULL || watches->has_new_catalog || watches->scan_group != NULL) {
+    if (watches->queue.first != nullptr || watches->has_new_catalog ||
+        watches->scan_group != nullptr) {
         return 0;
     }
     uint64_t deadline_ns = watches->needs_scan ? watches->scan_ns : UINT64_MAX;
@@ -417,12 +419,12 @@ const struct rf_group *rf_watch_group(const struct rf_watch *watch,
 void **rf_watch_cache(const struct rf_watch *watch)
 {
     struct rf_watched *watched = watch->group;
-    return watched->watches_count == 1 ? NULL : &watched->cache;
+    return watched->watches_count == 1 ? nullptr : &watched->cache;
 }
 
 void rf_watch_observed(const struct rf_watch *watch, const struct rf_group *group)
 {
-    if (group != NULL && watch->group->version == 0) {
+    if (group != nullptr && watch->group->version == 0) {
         /* The last scan did not see this group. If it disappeared before the next scan, that scan
          * would find no change, and the client would miss the removal. */
         watch->group->version = VERSION_UNKNOWN;

@@ -25,11 +25,11 @@ static int use_ring(struct rf_without *without, const struct rf_service_context 
                     const struct rf_group *group, struct rf_slice id)
 {
     const struct rf_group *found = rf_group_for_lookups(group);
-    if (found->ring == NULL) {
+    if (found->ring == nullptr) {
         rf_service_request_ring(context, group);
         return -EAGAIN;
     }
-    *without = (struct rf_without){found, id.size > 0 ? rf_group_member(found, id) : NULL};
+    *without = (struct rf_without){found, id.size > 0 ? rf_group_member(found, id) : nullptr};
     return 0;
 }
 
@@ -40,7 +40,7 @@ static int use_other(struct rf_without *without, const struct rf_service_context
 {
     const struct rf_group *other = rf_group_without(group, id);
     *version_min = *version_min != 0 ? *version_min : group->version;
-    if (other == NULL || other->version < *version_min) {
+    if (other == nullptr || other->version < *version_min) {
         rf_service_await_catalog(context);
         rf_group_request_without(context->catalog, group, id, since_ns);
         return -EAGAIN;
@@ -55,7 +55,7 @@ int rf_without_init(struct rf_without *without, const struct rf_service_context 
 {
     const struct rf_group *group = rf_catalog_group(context->catalog, name.data, name.size);
     const struct rf_member *member = rf_group_member(group, id);
-    const bool is_simple = member == NULL || !rf_member_state_is_running(member->state) ||
+    const bool is_simple = member == nullptr || !rf_member_state_is_running(member->state) ||
                            only_removes_points(context->catalog, group, member);
     const int code = is_simple ? use_ring(without, context, group, id)
                                : use_other(without, context, group, id, since_ns, version_min);
@@ -63,7 +63,7 @@ int rf_without_init(struct rf_without *without, const struct rf_service_context 
         return code;
     }
     rf_group_touch(context->catalog, without->group, context->now_ns);
-    const bool is_skipped = without->skipped != NULL && rf_member_is_in_ring(without->skipped);
+    const bool is_skipped = without->skipped != nullptr && rf_member_is_in_ring(without->skipped);
     if (without->group->in_ring_count == (is_skipped ? 1 : 0)) {
         return rf_error_set(err, RF_ENOTFOUND, "without %s, no member of the group is in its ring",
                             RF_SCAN_QUOTED(id));
@@ -84,7 +84,7 @@ int rf_service_next_group(const struct rf_service_context *context, const struct
         }
         rf_group_touch(context->catalog, next.group, context->now_ns);
     }
-    *ret_next = next.group->ring != NULL ? next.group : NULL;
+    *ret_next = next.group->ring != nullptr ? next.group : nullptr;
     return 0;
 }
 

@@ -36,19 +36,19 @@ static void read_weight(const struct rf_gossip_member *node, struct rf_member *m
     const char *replicas = rf_gossip_member_tag(node, "replicas");
     const char *weight = rf_gossip_member_tag(node, "weight");
     member->weight = RF_REPLICAS_DEFAULT;
-    if (replicas != NULL && !rf_member_parse_number(replicas, &member->replicas_tag)) {
+    if (replicas != nullptr && !rf_member_parse_number(replicas, &member->replicas_tag)) {
         notes->invalid_replicas = replicas;
-    } else if (replicas != NULL && member->replicas_tag == 0) {
+    } else if (replicas != nullptr && member->replicas_tag == 0) {
         member->weight = 0;
         return;
     }
     uint32_t number = 1;
-    if (weight != NULL && (!rf_member_parse_number(weight, &number) || number == 0)) {
+    if (weight != nullptr && (!rf_member_parse_number(weight, &number) || number == 0)) {
         notes->invalid_weight = weight;
-    } else if (weight != NULL || rf_text_is_equal(member->group, RF_REGISTRY_GROUP)) {
+    } else if (weight != nullptr || rf_text_is_equal(member->group, RF_REGISTRY_GROUP)) {
         member->has_weight = true;
         member->weight = number;
-        member->replicas_tag = replicas != NULL ? member->replicas_tag : RF_REPLICAS_DEFAULT;
+        member->replicas_tag = replicas != nullptr ? member->replicas_tag : RF_REPLICAS_DEFAULT;
     }
 }
 
@@ -69,11 +69,11 @@ struct rf_member rf_gossip_source_member(const struct rf_gossip_member *node,
     (void)rf_failure_parse(rf_slice_text(rf_gossip_member_tag(node, RF_CHECK_FAILURE_TAG)),
                            &member.failure);
     RF_FIELD_EACH(field, rf_member_fields, 0) {
-        const char *text = field->tag != NULL ? rf_gossip_member_tag(node, field->tag) : NULL;
+        const char *text = field->tag != nullptr ? rf_gossip_member_tag(node, field->tag) : nullptr;
         uint32_t number;
-        if (text != NULL && rf_field_is_string(field)) {
+        if (text != nullptr && rf_field_is_string(field)) {
             rf_field_set_text(field, &member, text);
-        } else if (text != NULL && rf_member_parse_number(text, &number)) {
+        } else if (text != nullptr && rf_member_parse_number(text, &number)) {
             rf_field_set_number(field, &member, number);
         }
     }
@@ -81,7 +81,7 @@ struct rf_member rf_gossip_source_member(const struct rf_gossip_member *node,
         (struct rf_tag_notes){.default_placement = rf_gossip_member_tag(node, RF_PLACEMENT_TAG)};
     read_weight(node, &member, ret_notes);
     member.is_go_registry = rf_text_is_equal(member.group, RF_REGISTRY_GROUP) &&
-                            ret_notes->default_placement == NULL &&
+                            ret_notes->default_placement == nullptr &&
                             member.replicas_tag == RF_REPLICAS_GO;
     return member;
 }
@@ -94,20 +94,20 @@ const char *rf_gossip_source_meta(const struct rf_gossip_member *node,
     for (size_t i = 0; i < node->tags_count && count < RF_META_PAIRS_MAX; i++) {
         const struct rf_gossip_tag *tag = &node->tags[i];
         const struct rf_meta_pair pair = {rf_slice_text(tag->name), rf_slice_text(tag->value)};
-        if (!rf_member_tag_is_reserved(pair.key) && rf_meta_pair_check(pair, NULL) == 0 &&
+        if (!rf_member_tag_is_reserved(pair.key) && rf_meta_pair_check(pair, nullptr) == 0 &&
             rf_gossip_member_tag(node, tag->name) == tag->value) { /* of duplicates, only one */
             pairs[count++] = pair;
         }
     }
-    const char *meta = NULL;
-    return rf_meta_build(pairs, count, buffer, &meta, NULL) == 0 ? meta : NULL;
+    const char *meta = nullptr;
+    return rf_meta_build(pairs, count, buffer, &meta, nullptr) == 0 ? meta : nullptr;
 }
 
 /* ---- known nodes ---- */
 
 static void forget(struct rf_gossip_source *self, struct known_node *known)
 {
-    if (known != NULL) {
+    if (known != nullptr) {
         self->summary.counts[known->kind] -= rf_member_state_is_running(known->state);
         if (known->kind == RF_NODE_REGISTRY) {
             rf_list_remove(&self->registries, &known->in_registries);
@@ -123,7 +123,7 @@ static void classify(struct rf_gossip_source *self, const struct rf_gossip_membe
     known->state = node->state;
     if (strcmp(known->group, RF_REGISTRY_GROUP) != 0) {
         known->kind = RF_NODE_SERVICE;
-    } else if (rf_gossip_member_tag(node, RF_PEER_TAG) == NULL) {
+    } else if (rf_gossip_member_tag(node, RF_PEER_TAG) == nullptr) {
         known->kind = RF_NODE_GO_REGISTRY;
     } else {
         known->kind = RF_NODE_REGISTRY;
@@ -137,7 +137,7 @@ static void list_registries(const struct rf_gossip_source *source, bool are_runn
                             struct rf_gossip_registries *registries)
 {
     const struct rf_list_link *link = source->registries.last;
-    for (; link != NULL && registries->count < RF_GOSSIP_REGISTRIES_MAX; link = link->previous) {
+    for (; link != nullptr && registries->count < RF_GOSSIP_REGISTRIES_MAX; link = link->previous) {
         const struct known_node *known = RF_CONTAINER(link, struct known_node, in_registries);
         if (rf_member_state_is_running(known->state) == are_running) {
             struct rf_gossip_registry *registry = &registries->items[registries->count++];
@@ -160,13 +160,13 @@ void rf_gossip_source_registries(const struct rf_gossip_source *source,
 static int remember(struct rf_gossip_source *self, const struct rf_gossip_member *node,
                     struct rf_member *member)
 {
-    struct known_node *before = rf_map_find(&self->nodes, node->name, NULL);
+    struct known_node *before = rf_map_find(&self->nodes, node->name, nullptr);
     struct known_node *known =
-        rf_map_add(&self->nodes, sizeof(*known) + rf_text_size(member->group), node->name, NULL);
-    if (known == NULL) {
+        rf_map_add(&self->nodes, sizeof(*known) + rf_text_size(member->group), node->name, nullptr);
+    if (known == nullptr) {
         return -ENOMEM;
     }
-    if (before != NULL && !rf_address_equal(&before->address, &node->address)) {
+    if (before != nullptr && !rf_address_equal(&before->address, &node->address)) {
         member->reason = RF_REASON_REPLACED;
     }
     forget(self, before);
@@ -187,9 +187,9 @@ static void release_event(struct rf_gossip_source *self)
     free((void *)self->members);
     rf_gossip_event_free(self->event);
     rf_gossip_members_free(self->list);
-    self->members = NULL;
-    self->event = NULL;
-    self->list = NULL;
+    self->members = nullptr;
+    self->event = nullptr;
+    self->list = nullptr;
     self->is_event_pending = false;
 }
 
@@ -198,7 +198,7 @@ static int convert(struct rf_gossip_source *self, enum rf_source_event_kind kind
                    const struct rf_gossip_members *nodes, struct rf_source_event *ret_event)
 {
     self->members = calloc(nodes->count + 1, sizeof(const void *) + sizeof(struct rf_tag_notes));
-    if (self->members == NULL) {
+    if (self->members == nullptr) {
         return -ENOMEM;
     }
     struct rf_tag_notes *notes = (struct rf_tag_notes *)(self->members + nodes->count);
@@ -208,13 +208,13 @@ static int convert(struct rf_gossip_source *self, enum rf_source_event_kind kind
         char meta[RF_META_TEXT_SIZE];
         struct rf_member member = rf_gossip_source_member(&nodes->items[i], &notes[i]);
         member.meta = rf_gossip_source_meta(&nodes->items[i], meta);
-        if (kind == RF_SOURCE_REMOVE || member.group == NULL) {
-            forget(self, rf_map_find(&self->nodes, nodes->items[i].name, NULL));
+        if (kind == RF_SOURCE_REMOVE || member.group == nullptr) {
+            forget(self, rf_map_find(&self->nodes, nodes->items[i].name, nullptr));
         } else if (remember(self, &nodes->items[i], &member) < 0) {
             return -ENOMEM;
         }
         self->members[self->members_count++] = rf_record_new(&member);
-        if (self->members[i] == NULL) {
+        if (self->members[i] == nullptr) {
             return -ENOMEM;
         }
     }
@@ -238,8 +238,8 @@ static bool leaves_group(struct rf_gossip_source *self, struct rf_source_event *
         return false;
     }
     const struct rf_gossip_member *node = &self->event->members.items[0];
-    const struct known_node *known = rf_map_find(&self->nodes, node->name, NULL);
-    if (known == NULL || rf_text_is_equal(known->group, rf_gossip_member_tag(node, "group"))) {
+    const struct known_node *known = rf_map_find(&self->nodes, node->name, nullptr);
+    if (known == nullptr || rf_text_is_equal(known->group, rf_gossip_member_tag(node, "group"))) {
         return false;
     }
     self->removed = (struct rf_member){.id = known->key.name, .group = known->group};
@@ -255,7 +255,7 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
     if (!self->is_event_pending) {
         release_event(self);
         self->event = rf_gossip_event_next(self->gossip);
-        if (self->event == NULL) {
+        if (self->event == nullptr) {
             return 0;
         }
     }
@@ -332,5 +332,5 @@ void rf_gossip_source_fini(struct rf_gossip_source *source)
 {
     release_event(source);
     rf_map_fini(&source->nodes);
-    source->registries = (struct rf_list){0};
+    source->registries = (struct rf_list){};
 }

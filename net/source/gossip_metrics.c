@@ -37,7 +37,7 @@ void rf_gossip_metrics_init(struct rf_gossip_metrics *metrics)
 
 void rf_gossip_metrics_copy(struct rf_gossip_metrics *metrics, struct rf_gossip *gossip)
 {
-    uint64_t driver[RF_GOSSIP_COUNTERS_COUNT] = {0};
+    uint64_t driver[RF_GOSSIP_COUNTERS_COUNT] = {};
     rf_counters_add_to(rf_gossip_counters(gossip), RF_GOSSIP_COUNTERS_COUNT, driver);
     size_t index = 0;
     for (; index < RF_GOSSIP_COUNTERS_COUNT; index++) {

@@ -44,7 +44,7 @@ void rf_group_builder_fini(struct rf_group_builder *builder)
     free(builder->members);
     free((void *)builder->removed);
     free(builder->marks);
-    *builder = (struct rf_group_builder){0};
+    *builder = (struct rf_group_builder){};
 }
 
 /* ---- states ---- */
@@ -60,12 +60,12 @@ void rf_group_state_release(struct rf_group_state *state)
 {
     rf_tree_release(state->members, &rf_record_owner);
     rf_tree_release(state->marks, &rf_mark_owner);
-    *state = (struct rf_group_state){0};
+    *state = (struct rf_group_state){};
 }
 
 static bool is_running(const struct rf_member *member)
 {
-    return member != NULL && rf_member_state_is_running(member->state);
+    return member != nullptr && rf_member_state_is_running(member->state);
 }
 
 static bool has_same_owners(const struct rf_group_state *before, const struct rf_group_state *after)
@@ -87,7 +87,7 @@ static bool has_same_owners(const struct rf_group_state *before, const struct rf
     while (rf_tree_diff_next(&diff)) {
         const struct rf_mark_item *a = diff.before;
         const struct rf_mark_item *b = diff.after;
-        if (a == NULL || b == NULL || a->mark.since_ms != b->mark.since_ms ||
+        if (a == nullptr || b == nullptr || a->mark.since_ms != b->mark.since_ms ||
             rf_mark_compare(&a->mark, &b->mark) != 0) {
             return false;
         }
@@ -99,11 +99,12 @@ static bool has_same_owners(const struct rf_group_state *before, const struct rf
 static bool put_member(const struct rf_group_state *before, struct rf_group_state *after,
                        const struct rf_member *member)
 {
-    const struct rf_member *known = rf_tree_find(before->members, rf_slice_text(member->id), NULL);
-    const bool is_same = known != NULL && rf_member_is_equal(known, member);
+    const struct rf_member *known =
+        rf_tree_find(before->members, rf_slice_text(member->id), nullptr);
+    const bool is_same = known != nullptr && rf_member_is_equal(known, member);
     const struct rf_member *record = is_same ? rf_record_retain(known) : rf_record_new(member);
     const bool is_put =
-        record != NULL && rf_tree_put(&after->members, &rf_record_owner, record, 1) == 0;
+        record != nullptr && rf_tree_put(&after->members, &rf_record_owner, record, 1) == 0;
     rf_record_release(record);
     return is_put;
 }
@@ -138,7 +139,7 @@ static bool apply_items(const struct rf_group_state *before, struct rf_group_sta
 bool rf_group_state_apply(struct rf_group_state *state, const struct rf_source_group *report,
                           enum rf_member_source source)
 {
-    struct rf_group_state after = {0};
+    struct rf_group_state after = {};
     if (report->is_difference) {
         after = rf_group_state_retain(state);
     }

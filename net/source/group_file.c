@@ -23,13 +23,13 @@ static void encode_member(const struct rf_tree_diff *diff, bool is_difference,
                           struct rf_log_output *out)
 {
     RfGroups__Entry entry = RF_GROUPS__ENTRY__INIT;
-    if (diff->after == NULL) {
+    if (diff->after == nullptr) {
         entry.removed_id = rf_to_field(((const struct rf_member *)diff->before)->id);
         put(&entry, is_difference, out);
         return;
     }
     struct rf_lease lease = {.member = *(const struct rf_member *)diff->after};
-    lease.member.group = NULL;
+    lease.member.group = nullptr;
     RfPeer__Record saved = rf_lease_fields_encode(&lease);
     entry.member = &saved;
     entry.replicas_tag = lease.member.replicas_tag;
@@ -39,10 +39,10 @@ static void encode_member(const struct rf_tree_diff *diff, bool is_difference,
 static void encode_mark(const struct rf_tree_diff *diff, bool is_difference,
                         struct rf_log_output *out)
 {
-    const struct rf_mark_item *item = diff->after != NULL ? diff->after : diff->before;
+    const struct rf_mark_item *item = diff->after != nullptr ? diff->after : diff->before;
     struct rf_mark_record record = {.mark = item->mark};
-    record.mark.group = NULL;
-    record.mark.is_lifted = diff->after == NULL;
+    record.mark.group = nullptr;
+    record.mark.is_lifted = diff->after == nullptr;
     RfPeer__Drain other = rf_mark_record_encode(&record);
     RfGroups__Drain drain = RF_GROUPS__DRAIN__INIT;
     drain.id = other.id;
@@ -62,13 +62,13 @@ void rf_group_encode(const char *name, const struct rf_group_state *before,
                      const struct rf_group_state *after, uint64_t highest_token,
                      struct rf_log_output *out)
 {
-    const bool is_difference = before != NULL;
+    const bool is_difference = before != nullptr;
     struct rf_tree_diff diff =
-        rf_tree_compare(is_difference ? before->members : NULL, after->members);
+        rf_tree_compare(is_difference ? before->members : nullptr, after->members);
     while (rf_tree_diff_next(&diff)) {
         encode_member(&diff, is_difference, out);
     }
-    diff = rf_tree_compare(is_difference ? before->marks : NULL, after->marks);
+    diff = rf_tree_compare(is_difference ? before->marks : nullptr, after->marks);
     while (rf_tree_diff_next(&diff)) {
         encode_mark(&diff, is_difference, out);
     }
@@ -100,8 +100,8 @@ static char *reserve(struct rf_group_decoder *decoder, size_t size)
 {
     char *texts = RF_GROW(decoder->texts, decoder->texts_count, decoder->texts_capacity)
                       ? malloc(size)
-                      : NULL;
-    if (texts != NULL) {
+                      : nullptr;
+    if (texts != nullptr) {
         decoder->texts[decoder->texts_count++] = texts;
     }
     return texts;
@@ -139,10 +139,10 @@ static bool decode_member(struct rf_group_decoder *decoder, const RfGroups__Entr
         return true;
     }
     struct rf_member member = rf_lease_fields_decode(saved).member;
-    member.id = member.id != NULL ? member.id : ""; /* the reconciler refuses it */
+    member.id = member.id != nullptr ? member.id : ""; /* the reconciler refuses it */
     member.replicas_tag = entry->replicas_tag;
     char *at = reserve(decoder, rf_fields_size(rf_member_fields, &member));
-    if (at == NULL) {
+    if (at == nullptr) {
         return false;
     }
     rf_fields_put(rf_member_fields, &member, &at);
@@ -153,7 +153,7 @@ static bool decode_member(struct rf_group_decoder *decoder, const RfGroups__Entr
 static bool add_mark(struct rf_group_decoder *decoder, const struct rf_mark *mark)
 {
     char *at = reserve(decoder, rf_mark_texts_size(mark));
-    if (at == NULL) {
+    if (at == nullptr) {
         return false;
     }
     const struct rf_mark copy = rf_mark_put(&at, mark);
@@ -183,7 +183,7 @@ static bool decode_mark(struct rf_group_decoder *decoder, const RfPeer__Drain *s
 static bool decode_removal(struct rf_group_decoder *decoder, const char *id)
 {
     char *at = reserve(decoder, rf_text_size(id));
-    if (at == NULL) {
+    if (at == nullptr) {
         return false;
     }
     rf_group_builder_remove(&decoder->report, rf_text_put(&at, id));
@@ -193,19 +193,19 @@ static bool decode_removal(struct rf_group_decoder *decoder, const char *id)
 int rf_group_decode(struct rf_group_decoder *decoder, const RfGroups__Entry *entry)
 {
     struct rf_source_group *group = &decoder->report.group;
-    if (group->name != NULL) {
+    if (group->name != nullptr) {
         rf_group_decoder_fini(decoder);
     }
-    group->is_difference = entry->difference != NULL;
+    group->is_difference = entry->difference != nullptr;
     entry = group->is_difference ? entry->difference : entry;
-    if ((entry->member != NULL && !decode_member(decoder, entry)) ||
-        (entry->drain != NULL && !decode_drain(decoder, entry->drain)) ||
-        (entry->mark != NULL && !decode_mark(decoder, entry->mark)) ||
+    if ((entry->member != nullptr && !decode_member(decoder, entry)) ||
+        (entry->drain != nullptr && !decode_drain(decoder, entry->drain)) ||
+        (entry->mark != nullptr && !decode_mark(decoder, entry->mark)) ||
         (entry->removed_id[0] != '\0' && !decode_removal(decoder, entry->removed_id)) ||
         decoder->report.has_failed) {
         return -ENOMEM;
     }
-    if (entry->group == NULL) {
+    if (entry->group == nullptr) {
         return 0;
     }
     const bool may_lack_members = group->is_difference ? decoder->was_partial : decoder->is_partial;

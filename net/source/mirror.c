@@ -170,7 +170,7 @@ static void enqueue(struct rf_mirror *mirror, enum queue queue, struct entry *en
 
 static struct entry *entry_of(struct rf_list_link *link, enum queue queue)
 {
-    return link != NULL ? RF_CONTAINER(link - queue, struct entry, links) : NULL;
+    return link != nullptr ? RF_CONTAINER(link - queue, struct entry, links) : nullptr;
 }
 
 static struct entry *first_of(const struct rf_mirror *mirror, enum queue queue)
@@ -231,12 +231,13 @@ static bool apply(struct rf_mirror *mirror, struct entry *entry,
 uint64_t rf_mirror_put(struct rf_mirror *mirror, const struct rf_source_group *group)
 {
     (void)pthread_mutex_lock(&mirror->lock);
-    struct entry *entry = rf_map_find(&mirror->entries, group->name, NULL);
-    if (entry == NULL &&
-        (entry = rf_map_add(&mirror->entries, sizeof(*entry), group->name, NULL)) != NULL) {
+    struct entry *entry = rf_map_find(&mirror->entries, group->name, nullptr);
+    if (entry == nullptr &&
+        (entry = rf_map_add(&mirror->entries, sizeof(*entry), group->name, nullptr)) != nullptr) {
         entry->highest_token = mirror->removed_token;
     }
-    const uint64_t sequence = entry != NULL && apply(mirror, entry, group) ? mirror->sequence : 0;
+    const uint64_t sequence =
+        entry != nullptr && apply(mirror, entry, group) ? mirror->sequence : 0;
     (void)pthread_mutex_unlock(&mirror->lock);
     wake(mirror->source.fd);
     return sequence;
@@ -252,8 +253,8 @@ void rf_mirror_begin_list(struct rf_mirror *mirror)
 void rf_mirror_keep(struct rf_mirror *mirror, const char *group)
 {
     (void)pthread_mutex_lock(&mirror->lock);
-    struct entry *entry = rf_map_find(&mirror->entries, group, NULL);
-    if (entry != NULL) {
+    struct entry *entry = rf_map_find(&mirror->entries, group, nullptr);
+    if (entry != nullptr) {
         entry->list_number = mirror->list_number;
     }
     (void)pthread_mutex_unlock(&mirror->lock);
@@ -274,7 +275,7 @@ static void remove_unlisted(struct rf_mirror *mirror, const char *namespace)
 void rf_mirror_end_list(struct rf_mirror *mirror)
 {
     (void)pthread_mutex_lock(&mirror->lock);
-    remove_unlisted(mirror, NULL);
+    remove_unlisted(mirror, nullptr);
     (void)pthread_mutex_unlock(&mirror->lock);
     wake(mirror->source.fd);
 }
@@ -354,19 +355,19 @@ void rf_mirror_skip(struct rf_mirror *mirror, const char *list, const char *obje
                     const char *reason)
 {
     char text[RF_EXTERNAL_TEXT_SIZE] = "";
-    if (reason != NULL) {
+    if (reason != nullptr) {
         (void)snprintf(text, sizeof(text), "%.255s: %s", object, reason);
         rf_text_clean(text);
     }
     (void)pthread_mutex_lock(&mirror->lock);
     struct skipped *item = rf_map_find(&mirror->skipped, object, list);
-    const bool is_new = reason != NULL && (item == NULL || strcmp(item->text, text) != 0);
-    if (is_new && item == NULL && mirror->skipped.table.count < SKIPPED_MAX) {
+    const bool is_new = reason != nullptr && (item == nullptr || strcmp(item->text, text) != 0);
+    if (is_new && item == nullptr && mirror->skipped.table.count < SKIPPED_MAX) {
         item = rf_map_add(&mirror->skipped, sizeof(*item), object, list);
     }
-    if (item != NULL && reason == NULL) {
+    if (item != nullptr && reason == nullptr) {
         rf_map_delete(&mirror->skipped, item);
-    } else if (item != NULL) {
+    } else if (item != nullptr) {
         item->reported_ns = rf_clock_ns();
         strcpy(item->text, text);
     }
@@ -394,9 +395,9 @@ void rf_mirror_sweep_skipped(struct rf_mirror *mirror, const char *list, uint64_
 const struct rf_group_state *rf_mirror_find(struct rf_mirror *mirror, const char *group)
 {
     (void)pthread_mutex_lock(&mirror->lock);
-    const struct entry *entry = rf_map_find(&mirror->entries, group, NULL);
+    const struct entry *entry = rf_map_find(&mirror->entries, group, nullptr);
     const struct rf_group_state *found =
-        entry != NULL && entry->group.is_claimed ? &entry->group : NULL;
+        entry != nullptr && entry->group.is_claimed ? &entry->group : nullptr;
     (void)pthread_mutex_unlock(&mirror->lock);
     return found;
 }
@@ -416,8 +417,8 @@ void rf_mirror_visit(struct rf_mirror *mirror, void (*visit)(void *context, cons
 uint64_t rf_mirror_token(struct rf_mirror *mirror, const char *group)
 {
     (void)pthread_mutex_lock(&mirror->lock);
-    const struct entry *entry = rf_map_find(&mirror->entries, group, NULL);
-    const uint64_t token = entry != NULL ? entry->highest_token : mirror->removed_token;
+    const struct entry *entry = rf_map_find(&mirror->entries, group, nullptr);
+    const uint64_t token = entry != nullptr ? entry->highest_token : mirror->removed_token;
     (void)pthread_mutex_unlock(&mirror->lock);
     return token;
 }
@@ -425,13 +426,13 @@ uint64_t rf_mirror_token(struct rf_mirror *mirror, const char *group)
 /* Whether a put up to `sequence` is in the queue. */
 static bool is_waiting(const struct entry *entry, enum queue queue, uint64_t sequence)
 {
-    return entry != NULL && entry->sequences[queue] != 0 && entry->sequences[queue] <= sequence;
+    return entry != nullptr && entry->sequences[queue] != 0 && entry->sequences[queue] <= sequence;
 }
 
 bool rf_mirror_shows(struct rf_mirror *mirror, const char *group, uint64_t sequence)
 {
     (void)pthread_mutex_lock(&mirror->lock);
-    const struct entry *entry = rf_map_find(&mirror->entries, group, NULL);
+    const struct entry *entry = rf_map_find(&mirror->entries, group, nullptr);
     const bool is_shown =
         !is_waiting(entry, UNREPORTED, sequence) && !is_waiting(entry, UNPUBLISHED, sequence);
     (void)pthread_mutex_unlock(&mirror->lock);
@@ -465,7 +466,7 @@ static void add_changed(struct rf_mirror *mirror, const char *id)
 static void add_marked(struct rf_mirror *mirror, const struct rf_mark_item *item,
                        const struct rf_tree *marks)
 {
-    if (item == NULL) {
+    if (item == nullptr) {
         return;
     }
     const struct rf_mark *mark = &item->mark;
@@ -490,7 +491,7 @@ static void make_event(struct rf_mirror *mirror, const struct entry *entry)
                                      .marks = after->marks};
     struct rf_tree_diff diff = rf_tree_compare(before->members, after->members);
     while (!event->is_whole && rf_tree_diff_next(&diff)) {
-        const struct rf_member *member = diff.after != NULL ? diff.after : diff.before;
+        const struct rf_member *member = diff.after != nullptr ? diff.after : diff.before;
         add_changed(mirror, member->id);
     }
     diff = rf_tree_compare(before->marks, after->marks);
@@ -506,10 +507,10 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
     (void)pthread_mutex_lock(&mirror->lock);
     rf_group_state_release(&mirror->replaced.group);
     struct entry *entry = first_of(mirror, UNREPORTED);
-    if (entry != NULL) {
+    if (entry != nullptr) {
         mirror->replaced = advance(&entry->in_catalog, entry);
         make_event(mirror, entry);
-        entry->wait = (struct rf_ring_wait){0};
+        entry->wait = (struct rf_ring_wait){};
         enqueue(mirror, UNPUBLISHED, entry, entry->sequences[UNREPORTED]);
         dequeue(mirror, UNREPORTED, entry);
     } else {
@@ -521,7 +522,7 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
     }
     (void)pthread_mutex_unlock(&mirror->lock);
     *ret_event = (struct rf_source_event){.kind = RF_SOURCE_GROUP, .group = &mirror->event};
-    return entry != NULL;
+    return entry != nullptr;
 }
 
 static int snapshot(struct rf_source *source, struct rf_source_event *ret_event)
@@ -586,7 +587,7 @@ static uint64_t published(struct rf_source *source, const struct rf_catalog *cat
     (void)pthread_mutex_lock(&mirror->lock);
     bool has_shown = false;
     struct entry *entry;
-    for (struct entry *later = first_of(mirror, UNPUBLISHED); (entry = later) != NULL;) {
+    for (struct entry *later = first_of(mirror, UNPUBLISHED); (entry = later) != nullptr;) {
         later = entry_of(entry->links[UNPUBLISHED].next, UNPUBLISHED);
         if (is_complete && rf_catalog_shows(catalog, entry->key.name, &entry->wait, now_ns)) {
             dequeue(mirror, UNPUBLISHED, entry);
@@ -608,7 +609,7 @@ static void tick(struct rf_source *source)
 {
     struct rf_mirror *mirror = mirror_of(source);
     (void)pthread_mutex_lock(&mirror->lock);
-    const bool is_unsaved = !mirror->is_encoded || first_of(mirror, UNSAVED) != NULL ||
+    const bool is_unsaved = !mirror->is_encoded || first_of(mirror, UNSAVED) != nullptr ||
                             mirror->confirmed.is_set != mirror->is_list_saved;
     (void)pthread_mutex_unlock(&mirror->lock);
     if (is_unsaved) {
@@ -655,7 +656,7 @@ static void encode_entry(struct rf_mirror *mirror, struct entry *entry, struct r
     enqueue(mirror, SAVING, entry, UINT64_MAX);
     dequeue(mirror, UNSAVED, entry);
     (void)pthread_mutex_unlock(&mirror->lock);
-    rf_group_encode(entry->key.name, is_difference ? &before.group : NULL, &entry->in_file.group,
+    rf_group_encode(entry->key.name, is_difference ? &before.group : nullptr, &entry->in_file.group,
                     highest_token, out);
     (void)pthread_mutex_lock(&mirror->lock);
     rf_group_state_release(&before.group);
@@ -687,7 +688,7 @@ static void encode(void *context, uint64_t *version, struct rf_log_output *out)
     rf_log_file_put(out, &first.base);
     const struct entry *last = entry_of(mirror->queues[UNSAVED].last, UNSAVED);
     struct entry *entry;
-    for (bool is_done = false; !is_done && (entry = first_of(mirror, UNSAVED)) != NULL;) {
+    for (bool is_done = false; !is_done && (entry = first_of(mirror, UNSAVED)) != nullptr;) {
         is_done = entry == last;
         encode_entry(mirror, entry, out);
     }
@@ -707,14 +708,14 @@ static bool load(void *context, const void *message)
 {
     struct rf_mirror *mirror = context;
     const RfGroups__Entry *saved = message;
-    if (saved->head != NULL) {
+    if (saved->head != nullptr) {
         mirror->is_in_scope = saved->head->scope_hash == mirror->scope_hash;
         raise_token(&mirror->removed_token, mirror->is_in_scope ? saved->head->removed_token : 0);
     }
     if (!mirror->is_in_scope) {
         return true;
     }
-    if (saved->confirmation != NULL) {
+    if (saved->confirmation != nullptr) {
         const uint64_t now_ms = rf_clock_wall_ns() / RF_MS;
         const uint64_t age_ms = now_ms - rf_earlier(now_ms, saved->confirmation->at_ms);
         mirror->confirmed =
@@ -729,7 +730,7 @@ static bool load(void *context, const void *message)
         /* Restore the group's saved `highest_token`, because rf_mirror_put may have chosen a higher
          * value. With a higher value, the etcd source would reject the group's fencing token as too
          * low, and issue a new token after every restart. */
-        struct entry *entry = rf_map_find(&mirror->entries, report->name, NULL);
+        struct entry *entry = rf_map_find(&mirror->entries, report->name, nullptr);
         entry->highest_token = mirror->decoder.highest_token;
         return true;
     }
@@ -739,7 +740,7 @@ static bool load(void *context, const void *message)
 static bool load_first(void *context, const void *message)
 {
     const RfGroups__FirstMember *saved = ((const RfGroups__FirstEntry *)message)->member;
-    if (saved == NULL) {
+    if (saved == nullptr) {
         return true;
     }
     RfPeer__Record member = rf_group_convert_member(saved);
@@ -781,11 +782,11 @@ int rf_mirror_new(const struct rf_mirror_config *config, struct rf_mirror **ret_
                                         .published = published};
     mirror->published_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     mirror->config = *config;
-    mirror->config.scope = NULL;
+    mirror->config.scope = nullptr;
     mirror->scope_hash = XXH3_64bits(config->scope, strlen(config->scope));
     mirror->started_ns = rf_clock_ns();
     mirror->logged_state = RF_CLUSTER_UNAVAILABLE;
-    (void)pthread_mutex_init(&mirror->lock, NULL); /* cannot fail without attributes */
+    (void)pthread_mutex_init(&mirror->lock, nullptr); /* cannot fail without attributes */
     int code = 0;
     if (mirror->source.fd < 0 || mirror->published_fd < 0) {
         code = rf_error_set(err, -EMFILE, "%s: eventfd: %s", name_of(mirror), strerror(errno));
@@ -802,7 +803,7 @@ int rf_mirror_new(const struct rf_mirror_config *config, struct rf_mirror **ret_
 
 void rf_mirror_free(struct rf_mirror *mirror)
 {
-    if (mirror == NULL) {
+    if (mirror == nullptr) {
         return;
     }
     rf_log_file_close(mirror->file);

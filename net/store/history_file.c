@@ -27,7 +27,7 @@ static bool are_pins(const char *text)
 static bool decode_side(const RfSaved__Side *side, struct rf_member_summary *ret_member,
                         struct rf_ring_summary *ret_ring)
 {
-    if (side == NULL || side->state >= RF_MEMBER_STATES_COUNT || !fits(side->addr) ||
+    if (side == nullptr || side->state >= RF_MEMBER_STATES_COUNT || !fits(side->addr) ||
         !fits(side->hash_key) || !fits(side->zone) || !fits(side->placement) ||
         !rf_disabled_is_valid(rf_from_field(side->disabled_points)) || !are_pins(side->pins)) {
         return false;
@@ -65,7 +65,7 @@ static bool load(void *history, const void *message)
 {
     const RfSaved__Entry *entry = message;
     const RfSaved__Span *saved = entry->span;
-    if (saved != NULL) {
+    if (saved != nullptr) {
         struct rf_history_span span = {.since_ms = saved->since_ms, .until_ms = saved->until_ms};
         /* `gaps_ms` has the start and the end of each gap in turn. */
         for (size_t i = 0; i + 1 < saved->n_gaps_ms && i / 2 < RF_HISTORY_GAPS_MAX; i += 2) {
@@ -74,7 +74,7 @@ static bool load(void *history, const void *message)
         }
         rf_history_restore_span(history, &span);
     }
-    return entry->change == NULL || load_change(history, entry->change);
+    return entry->change == nullptr || load_change(history, entry->change);
 }
 
 /* ---- writing ---- */

@@ -123,12 +123,13 @@ static int unpack(const ProtobufCMessageDescriptor *type, struct rf_slice bytes,
 {
     errno = 0; /* protobuf-c returns NULL also if an allocation fails */
     ProtobufCMessage *message =
-        type != NULL ? protobuf_c_message_unpack(type, NULL, bytes.size, bytes.data) : NULL;
-    if (message == NULL) {
+        type != nullptr ? protobuf_c_message_unpack(type, nullptr, bytes.size, bytes.data)
+                        : nullptr;
+    if (message == nullptr) {
         return errno == ENOMEM ? -ENOMEM : RF_EMALFORMED;
     }
     const bool is_loaded = load(context, message);
-    protobuf_c_message_free_unpacked(message, NULL);
+    protobuf_c_message_free_unpacked(message, nullptr);
     return is_loaded ? 1 : -ENOMEM;
 }
 
@@ -144,7 +145,7 @@ static int load_single_message(const struct rf_log_file_config *config, FILE *in
         return RF_EMALFORMED;
     }
     uint8_t *bytes = malloc((size_t)status.st_size);
-    if (bytes == NULL) {
+    if (bytes == nullptr) {
         return -ENOMEM;
     }
     const struct rf_slice message = rf_slice(bytes, fread(bytes, 1, (size_t)status.st_size, in));
@@ -186,7 +187,7 @@ static int read_file(const struct rf_log_file_config *config)
         return -errno;
     }
     FILE *in = fdopen(fd, "r");
-    if (in == NULL) {
+    if (in == nullptr) {
         (void)close(fd);
         return -ENOMEM;
     }
@@ -220,7 +221,7 @@ static int load(const struct rf_log_file_config *config, struct rf_error *err)
     } else if (code < 0) {
         return rf_saved_file_fail_read(config->name, code, err);
     }
-    const bool is_used = config->on_loaded == NULL || config->on_loaded(config->context);
+    const bool is_used = config->on_loaded == nullptr || config->on_loaded(config->context);
     return code == 0 && is_used
                ? 0
                : rf_saved_file_keep(config->dir_fd, config->name, &config->log, err);
@@ -265,7 +266,7 @@ static int finish_replacement(struct rf_log_write *write)
     const int code = write->code < 0 ? write->code : write_part(write, true);
     if (code == 0) {
         return rf_file_commit(config->dir_fd, write->fd, write->temporary, config->name,
-                              (struct rf_slice){0});
+                              (struct rf_slice){});
     }
     if (write->fd >= 0) {
         (void)unlinkat(config->dir_fd, write->temporary, 0); /* best effort */
@@ -368,7 +369,7 @@ static void report(struct rf_log_file *file, int error)
     }
     file->is_failing = error != 0;
     rf_counter_set(config->failing, file->is_failing);
-    if (error == 0 && config->on_written != NULL) {
+    if (error == 0 && config->on_written != nullptr) {
         config->on_written(config->context, file->version);
     }
 }
@@ -412,7 +413,7 @@ static void *run(void *context)
         (void)poll(&(struct pollfd){.fd = file->wake_fd, .events = POLLIN}, 1, -1);
     }
     if (!atomic_load(&file->is_woken)) {
-        return NULL;
+        return nullptr;
     }
     for (;;) {
         eventfd_t count;
@@ -425,7 +426,7 @@ static void *run(void *context)
         }
         (void)pthread_mutex_unlock(&file->lock);
         if (is_last) {
-            return NULL;
+            return nullptr;
         }
         uint64_t wait_ms = IDLE_MS;
         if (file->is_failing) {
@@ -439,7 +440,7 @@ static void *run(void *context)
 
 void rf_log_file_wake(struct rf_log_file *file)
 {
-    if (file != NULL && !atomic_exchange(&file->is_woken, true)) {
+    if (file != nullptr && !atomic_exchange(&file->is_woken, true)) {
         (void)eventfd_write(file->wake_fd, 1); /* fails only if it is readable already */
     }
 }
@@ -453,7 +454,7 @@ static bool has_waited_for_disk(struct rf_log_file *file, uint64_t since_ns, uin
 
 void rf_log_file_check(struct rf_log_file *file)
 {
-    if (file == NULL || !has_waited_for_disk(file, 0, STUCK_S * RF_S) ||
+    if (file == nullptr || !has_waited_for_disk(file, 0, STUCK_S * RF_S) ||
         rf_counter_get(file->config.failing) != 0) {
         return;
     }
@@ -482,11 +483,11 @@ int rf_log_file_open(const struct rf_log_file_config *config, struct rf_log_file
         return code;
     }
     struct rf_log_file *file = calloc(1, sizeof(*file));
-    if (file == NULL) {
+    if (file == nullptr) {
         return rf_error_set(err, -ENOMEM, "%s: out of memory", config->name);
     }
     file->config = *config;
-    (void)pthread_mutex_init(&file->lock, NULL); /* cannot fail without attributes */
+    (void)pthread_mutex_init(&file->lock, nullptr); /* cannot fail without attributes */
     file->config.dir_fd = fcntl(config->dir_fd, F_DUPFD_CLOEXEC, 0);
     file->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     code = file->config.dir_fd < 0 || file->wake_fd < 0 ? -EMFILE
@@ -501,7 +502,7 @@ int rf_log_file_open(const struct rf_log_file_config *config, struct rf_log_file
 
 void rf_log_file_close(struct rf_log_file *file)
 {
-    if (file == NULL) {
+    if (file == nullptr) {
         return;
     }
     atomic_store(&file->is_closing, true);
@@ -510,7 +511,7 @@ void rf_log_file_close(struct rf_log_file *file)
     while (!has_waited_for_disk(file, start_ns, CLOSE_WAIT_MS * RF_MS)) {
         const struct timespec deadline =
             rf_clock_timespec(rf_clock_wall_ns() + CLOSE_POLL_MS * RF_MS);
-        if (pthread_timedjoin_np(file->thread, NULL, &deadline) == 0) {
+        if (pthread_timedjoin_np(file->thread, nullptr, &deadline) == 0) {
             free_file(file);
             return;
         }

@@ -23,7 +23,7 @@ void rf_handshakes_enqueue(struct rf_handshakes *handshakes, struct rf_handshake
     if (handshake->is_queued) {
         return;
     }
-    if (prefix->queued.first == NULL) {
+    if (prefix->queued.first == nullptr) {
         rf_list_append(&handshakes->turns, &prefix->in_turns);
     }
     rf_list_append(&prefix->queued, &handshake->in_queue);
@@ -35,7 +35,7 @@ static void dequeue(struct rf_handshakes *handshakes, struct rf_handshake *hands
     struct rf_prefix *prefix = handshake->prefix;
     rf_list_remove(&prefix->queued, &handshake->in_queue);
     handshake->is_queued = false;
-    if (prefix->queued.first == NULL) {
+    if (prefix->queued.first == nullptr) {
         rf_list_remove(&handshakes->turns, &prefix->in_turns);
     }
 }
@@ -52,7 +52,7 @@ void rf_handshakes_remove(struct rf_handshakes *handshakes, struct rf_handshake 
     }
     rf_list_remove(handshake->is_begun ? &handshakes->begun : &handshakes->waiting,
                    &handshake->in_stage);
-    *handshake = (struct rf_handshake){0};
+    *handshake = (struct rf_handshake){};
 }
 
 /* The oldest handshake of the prefix with most slots, if `prefix` may take its slot. Otherwise
@@ -61,7 +61,7 @@ static struct rf_handshake *find_slot(const struct rf_handshakes *handshakes,
                                       const struct rf_prefix *prefix, uint64_t now_ns)
 {
     struct rf_handshake *found = oldest_of(&handshakes->begun);
-    RF_ASSERT(found != NULL);
+    RF_ASSERT(found != nullptr);
     RF_LIST_EACH(handshake, &handshakes->begun, struct rf_handshake, in_stage) {
         if (handshake->prefix->begun_count > found->prefix->begun_count) {
             found = handshake;
@@ -69,7 +69,7 @@ static struct rf_handshake *find_slot(const struct rf_handshakes *handshakes,
     }
     const bool may_take = found->prefix->begun_count > prefix->begun_count + 1 ||
                           now_ns - found->since_ns >= RF_HANDSHAKE_GRACE_MS * RF_MS;
-    return may_take ? found : NULL;
+    return may_take ? found : nullptr;
 }
 
 static void give_slot(struct rf_handshakes *handshakes, struct rf_handshake *handshake,
@@ -86,10 +86,10 @@ static void give_slot(struct rf_handshakes *handshakes, struct rf_handshake *han
 struct rf_handshake *rf_handshakes_next(struct rf_handshakes *handshakes, uint64_t now_ns,
                                         struct rf_handshake **ret_dropped)
 {
-    *ret_dropped = NULL;
+    *ret_dropped = nullptr;
     struct rf_prefix *prefix = RF_LIST_FIRST(&handshakes->turns, struct rf_prefix, in_turns);
-    if (prefix == NULL || now_ns < handshakes->retry_ns) {
-        return NULL;
+    if (prefix == nullptr || now_ns < handshakes->retry_ns) {
+        return nullptr;
     }
     rf_list_remove(&handshakes->turns, &prefix->in_turns);
     rf_list_append(&handshakes->turns, &prefix->in_turns);
@@ -98,9 +98,9 @@ struct rf_handshake *rf_handshakes_next(struct rf_handshakes *handshakes, uint64
     if (!handshake->is_begun) {
         if (handshakes->begun_count == handshakes->slots_count) {
             *ret_dropped = find_slot(handshakes, prefix, now_ns);
-            if (*ret_dropped == NULL) {
+            if (*ret_dropped == nullptr) {
                 handshakes->retry_ns = now_ns + RETRY_MS * RF_MS;
-                return NULL;
+                return nullptr;
             }
             rf_handshakes_remove(handshakes, *ret_dropped);
         }
@@ -113,7 +113,7 @@ struct rf_handshake *rf_handshakes_next(struct rf_handshakes *handshakes, uint64
 static uint64_t end_ns_of(const struct rf_list *stage)
 {
     const struct rf_handshake *oldest = oldest_of(stage);
-    return oldest != NULL ? oldest->since_ns + RF_HANDSHAKE_TIMEOUT_MS * RF_MS : UINT64_MAX;
+    return oldest != nullptr ? oldest->since_ns + RF_HANDSHAKE_TIMEOUT_MS * RF_MS : UINT64_MAX;
 }
 
 struct rf_handshake *rf_handshakes_expired(const struct rf_handshakes *handshakes, uint64_t now_ns)
@@ -121,11 +121,11 @@ struct rf_handshake *rf_handshakes_expired(const struct rf_handshakes *handshake
     if (end_ns_of(&handshakes->waiting) <= now_ns) {
         return oldest_of(&handshakes->waiting);
     }
-    return end_ns_of(&handshakes->begun) <= now_ns ? oldest_of(&handshakes->begun) : NULL;
+    return end_ns_of(&handshakes->begun) <= now_ns ? oldest_of(&handshakes->begun) : nullptr;
 }
 
 uint64_t rf_handshakes_deadline_ns(const struct rf_handshakes *handshakes)
 {
     return rf_earlier(rf_earlier(end_ns_of(&handshakes->waiting), end_ns_of(&handshakes->begun)),
-                      handshakes->turns.first != NULL ? handshakes->retry_ns : UINT64_MAX);
+                      handshakes->turns.first != nullptr ? handshakes->retry_ns : UINT64_MAX);
 }

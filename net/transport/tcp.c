@@ -23,7 +23,7 @@ int rf_socket_set(int fd, int level, int option, int value)
 
 struct rf_address rf_socket_address(int fd)
 {
-    struct sockaddr_storage sockaddr = {0};
+    struct sockaddr_storage sockaddr = {};
     struct rf_address address;
     (void)getsockname(fd, (struct sockaddr *)&sockaddr, &(socklen_t){sizeof(sockaddr)});
     rf_address_from_sockaddr((const struct sockaddr *)&sockaddr, &address);
@@ -44,7 +44,7 @@ int rf_socket_bind(const struct rf_address *address, int type, int (*prepare)(in
         /* "[::]" includes IPv4, regardless of net.ipv6.bindv6only. */
         code = rf_socket_set(fd, IPPROTO_IPV6, IPV6_V6ONLY, 0);
     }
-    if (code == 0 && prepare != NULL) {
+    if (code == 0 && prepare != nullptr) {
         code = prepare(fd);
     }
     if (code == 0 && (bind(fd, (const struct sockaddr *)&sockaddr, size) < 0 ||

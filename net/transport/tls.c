@@ -41,7 +41,7 @@ static unsigned long take_error(void)
 static const char *reason_of(unsigned long error)
 {
     const char *reason = ERR_reason_error_string(error);
-    return reason != NULL ? reason : "unknown error";
+    return reason != nullptr ? reason : "unknown error";
 }
 
 /* ---- the BIO ---- */
@@ -127,7 +127,7 @@ static bool narrow_validity(struct rf_tls_validity *validity, rf_certificates *c
 static int use_chain(struct rf_tls_context *context, struct rf_slice pem, struct rf_error *err)
 {
     rf_certificates *chain = rf_pem_certificates(pem, err);
-    int code = chain != NULL ? 0 : -EINVAL;
+    int code = chain != nullptr ? 0 : -EINVAL;
     for (int i = 0; code == 0 && i < sk_X509_num(chain); i++) {
         X509 *certificate = sk_X509_value(chain, i);
         if (!narrow_validity(&context->validity, chain, i) ||
@@ -144,7 +144,7 @@ static int use_chain(struct rf_tls_context *context, struct rf_slice pem, struct
 static int use_key(struct rf_tls_context *context, struct rf_slice pem, struct rf_error *err)
 {
     EVP_PKEY *key = rf_pem_key(pem, SSL_CTX_get0_certificate(context->ssl), err);
-    int code = key != NULL ? 0 : -EINVAL;
+    int code = key != nullptr ? 0 : -EINVAL;
     if (code == 0 && SSL_CTX_use_PrivateKey(context->ssl, key) != 1) {
         code = rf_error_set(err, -EINVAL, "the key cannot be used: %s", reason_of(take_error()));
     }
@@ -188,8 +188,8 @@ static int configure(SSL_CTX *ssl, struct rf_error *err)
     SSL_CTX_set_options(ssl, SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
     SSL_CTX_set_mode(ssl, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
     SSL_CTX_set_session_cache_mode(ssl, SSL_SESS_CACHE_OFF);
-    SSL_CTX_set_verify(ssl, SSL_VERIFY_NONE, NULL);
-    SSL_CTX_set_alpn_select_cb(ssl, select_protocol, NULL);
+    SSL_CTX_set_verify(ssl, SSL_VERIFY_NONE, nullptr);
+    SSL_CTX_set_alpn_select_cb(ssl, select_protocol, nullptr);
     if (SSL_CTX_set_min_proto_version(ssl, TLS1_3_VERSION) != 1 ||
         SSL_CTX_set_max_proto_version(ssl, TLS1_3_VERSION) != 1 ||
         SSL_CTX_set_num_tickets(ssl, 0) != 1 || SSL_CTX_set_ciphersuites(ssl, CIPHER_SUITES) != 1) {
@@ -211,7 +211,7 @@ int rf_tls_context_new(const struct rf_tls_config *config, struct rf_tls_context
     ERR_clear_error();
     *context = (struct rf_tls_context){.ssl = SSL_CTX_new(TLS_server_method()),
                                        .validity = {INT64_MIN, INT64_MAX, INT64_MAX, INT64_MAX}};
-    int code = context->ssl != NULL
+    int code = context->ssl != nullptr
                    ? configure(context->ssl, err)
                    : rf_error_set(err, -EINVAL, "cannot set up TLS: %s", reason_of(take_error()));
     if (code < 0) {
@@ -243,7 +243,7 @@ struct rf_tls_context *rf_tls_context_share(const struct rf_tls_context *context
 
 void rf_tls_context_free(struct rf_tls_context *context)
 {
-    if (context != NULL) {
+    if (context != nullptr) {
         SSL_CTX_free(context->ssl);
         free(context);
     }
@@ -276,8 +276,8 @@ size_t rf_tls_records_size(struct rf_slice input)
 bool rf_tls_begin(struct rf_tls_session *session, const struct rf_tls_context *context)
 {
     session->ssl = SSL_new(context->ssl);
-    BIO *bio = session->ssl != NULL ? BIO_new(bio_method) : NULL;
-    if (bio == NULL) {
+    BIO *bio = session->ssl != nullptr ? BIO_new(bio_method) : nullptr;
+    if (bio == nullptr) {
         ERR_clear_error();
         return false;
     }
@@ -297,7 +297,7 @@ void rf_tls_fini(struct rf_tls_session *session)
 bool rf_tls_awaits_hello(const struct rf_tls_session *session)
 {
     uint8_t unused;
-    return session->ssl == NULL || SSL_get_finished(session->ssl, &unused, sizeof(unused)) == 0;
+    return session->ssl == nullptr || SSL_get_finished(session->ssl, &unused, sizeof(unused)) == 0;
 }
 
 static const char *remedy_of(unsigned long error)
@@ -357,7 +357,7 @@ int rf_tls_read(struct rf_tls_session *session, uint8_t *out, size_t size, size_
             return 0;
         }
         if (SSL_read_ex(session->ssl, out + *ret_size, size - *ret_size, &part) != 1) {
-            return fail(session, 0, NULL);
+            return fail(session, 0, nullptr);
         }
         *ret_size += part;
     }

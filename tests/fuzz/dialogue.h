@@ -55,7 +55,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static const struct rf_catalog *dialogue_catalog(size_t index)
 {
     static const struct rf_catalog *catalogs[DIALOGUE_CATALOGS_COUNT];
-    if (catalogs[0] != NULL) {
+    if (catalogs[0] != nullptr) {
         return catalogs[index];
     }
     struct rf_member_table *table = sample_member_table();
@@ -84,7 +84,7 @@ static enum rf_protocol_status dialogue_call(struct dialogue *d, size_t capacity
     static uint8_t buffer[RF_BUFFER_LARGE_SIZE];
     const size_t size = (size_t)(d->in_end - d->in);
     uint8_t *in = malloc(1 + size);
-    RF_ASSERT(in != NULL && capacity <= sizeof(buffer));
+    RF_ASSERT(in != nullptr && capacity <= sizeof(buffer));
     uint8_t *out = buffer + sizeof(buffer) - capacity;
     const enum rf_protocol_status status = d->protocol->feed(
         &d->peer, &d->context, memcpy(in + 1, d->in, size), size, out, capacity, ret_result);
@@ -137,12 +137,12 @@ static void dialogue_wake(void *context, struct rf_client_state *client_state)
 static void dialogue_round(struct dialogue *d)
 {
     rf_watches_scan(d->context.watches, d->context.catalog, d->context.now_ns);
-    if (dialogue_is_open(d) && rf_watches_take(d->context.watches) != NULL) {
+    if (dialogue_is_open(d) && rf_watches_take(d->context.watches) != nullptr) {
         struct rf_protocol_result result;
         uint8_t out[1];
         RF_ASSERT(d->protocol->notify(&d->peer, &d->context, out, sizeof(out), &result) ==
                   RF_PROTOCOL_NEED_INPUT);
-        RF_ASSERT(result.written == 0 && rf_watch_first_due(&d->peer.client_state) == NULL);
+        RF_ASSERT(result.written == 0 && rf_watch_first_due(&d->peer.client_state) == nullptr);
         d->deadline_ns = result.deadline_ns;
     }
     if (d->deadline_ns != 0 && d->deadline_ns <= d->context.now_ns) {

@@ -112,10 +112,10 @@ static bool ask(struct rf_peer *peer, const struct rf_service_context *context, 
         RF_ASSERT(is_refused || reply == RF_WIRE_MALFORMED);
         RF_ASSERT(watches.count == watches_count && context->writes->staged.last == last_write);
     }
-    RF_ASSERT(op != RF_WIRE_GROUPS || memmem(out, result.written, "big", 3) == NULL);
+    RF_ASSERT(op != RF_WIRE_GROUPS || memmem(out, result.written, "big", 3) == nullptr);
     RF_ASSERT(op != RF_WIRE_AUTH || payload.size < 32 ||
-              memmem(out, result.written, payload.data, payload.size) == NULL ||
-              memchr(payload.data, ' ', payload.size) != NULL);
+              memmem(out, result.written, payload.data, payload.size) == nullptr ||
+              memchr(payload.data, ' ', payload.size) != nullptr);
     if (rf_binary_is_lookup(op) && status == RF_PROTOCOL_NEED_INPUT &&
         pipeline.count < LOOKUPS_MAX) {
         rf_wire_header_store(frame, op, RF_WIRE_OK, (uint32_t)pipeline.count,
@@ -155,11 +155,11 @@ static bool reload(struct rf_peer *peer, const struct rf_service_context *contex
     authorizer.tokens = tokens[model->file];
     if (!rf_binary_protocol.reauthorize(peer, context)) {
         RF_ASSERT(model->token != 'b');
-        RF_ASSERT(model->file == 0 || context->writes->staged.first == NULL);
+        RF_ASSERT(model->file == 0 || context->writes->staged.first == nullptr);
         return true;
     }
     struct rf_protocol_result result;
-    RF_ASSERT(watches.count == 0 && context->writes->staged.first == NULL);
+    RF_ASSERT(watches.count == 0 && context->writes->staged.first == nullptr);
     RF_ASSERT(rf_binary_protocol.feed(peer, context, out, 0, out, sizeof(out), &result) ==
               RF_PROTOCOL_CLOSE);
     RF_ASSERT(rf_wire_header_load(out).op == RF_WIRE_NONE);
@@ -169,7 +169,7 @@ static bool reload(struct rf_peer *peer, const struct rf_service_context *contex
 static void set_up(void)
 {
     for (int i = 0; i < 2; i++) {
-        const int code = rf_tokens_parse(rf_slice_text(files[i]), &tokens[i], NULL);
+        const int code = rf_tokens_parse(rf_slice_text(files[i]), &tokens[i], nullptr);
         RF_ASSERT(code == 0);
     }
     authorizer = (struct rf_authorizer){.hasher = rf_token_hasher_new(), .log = &no_log};
@@ -179,13 +179,13 @@ static void set_up(void)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    if (catalog == NULL) {
+    if (catalog == nullptr) {
         set_up();
     }
     authorizer.tokens = tokens[0];
     pipeline.size = 0;
     pipeline.count = 0;
-    struct rf_writes writes = {0};
+    struct rf_writes writes = {};
     struct rf_buffer_pool pool = {.size_max = 8 << 20};
     const struct rf_service_context context = {.catalog = catalog,
                                                .info = &info,
@@ -198,8 +198,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                                .pool = &pool,
                                                .authorizer = &authorizer,
                                                .principal.is_tls = true};
-    struct rf_peer peer = {0};
-    struct model model = {0};
+    struct rf_peer peer = {};
+    struct model model = {};
     struct rf_protocol_result result;
     bool is_open = rf_binary_protocol.feed(&peer, &context, rf_wire_preface, RF_WIRE_PREFACE_SIZE,
                                            out, sizeof(out), &result) == RF_PROTOCOL_NEED_INPUT;

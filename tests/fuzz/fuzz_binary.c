@@ -62,7 +62,7 @@ static void send_all(struct rf_peer *peer, const struct rf_service_context *cont
                      size_t capacity)
 {
     static uint8_t page[RF_WIRE_PAGE_SIZE_MAX];
-    while (rf_watch_first_due(&peer->client_state) != NULL) {
+    while (rf_watch_first_due(&peer->client_state) != nullptr) {
         struct rf_protocol_result result;
         if (rf_binary_protocol.notify(peer, context, page, capacity, &result) ==
             RF_PROTOCOL_NEED_OUTPUT) {
@@ -86,9 +86,9 @@ static void ignore_wake(void *context, struct rf_client_state *client_state)
 /* Executes the writes, and closes the connection. */
 static void finish_writes(struct rf_peer *peer, struct rf_service_context *context)
 {
-    sample_run_writes(context, ignore_wake, NULL);
+    sample_run_writes(context, ignore_wake, nullptr);
     uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX];
-    bool is_done = peer->state == NULL;
+    bool is_done = peer->state == nullptr;
     while (!is_done) {
         size_t size = 0;
         is_done = rf_binary_leases_step(peer, context, out, sizeof(out), &size);
@@ -97,7 +97,7 @@ static void finish_writes(struct rf_peer *peer, struct rf_service_context *conte
     peer->client_state.is_closed_by_client = true;
     rf_binary_protocol.end(peer);
     rf_writes_end_held(&peer->client_state, false);
-    sample_run_writes(context, ignore_wake, NULL);
+    sample_run_writes(context, ignore_wake, nullptr);
     rf_write_inbox_close(context->writes->inbox);
     RF_ASSERT(atomic_load(&queue.pending_size) == 0);
 }
@@ -105,7 +105,7 @@ static void finish_writes(struct rf_peer *peer, struct rf_service_context *conte
 static void converse(struct replies *out, const uint8_t *data, size_t size, size_t piece,
                      size_t capacity)
 {
-    struct rf_peer peer = {0};
+    struct rf_peer peer = {};
     struct rf_writes writes = {.inbox = rf_write_inbox_new(-1)};
     struct rf_buffer_pool pool = {.size_max = 8 << 20};
     struct rf_service_context context = {.writes = &writes,
@@ -135,7 +135,7 @@ static void converse(struct replies *out, const uint8_t *data, size_t size, size
             struct rf_protocol_result result;
             uint8_t *in = malloc(end - begin + 1); /* the sanitizer sees a byte too far */
             uint8_t *reply = malloc(capacity_now);
-            RF_ASSERT(in != NULL && reply != NULL);
+            RF_ASSERT(in != nullptr && reply != nullptr);
             memcpy(in, data + begin, end - begin);
             out->status = rf_binary_protocol.feed(&peer, &context, in, end - begin, reply,
                                                   capacity_now, &result);
@@ -172,7 +172,7 @@ static void check_frames(const struct replies *replies)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    if (catalog == NULL) {
+    if (catalog == nullptr) {
         catalog = sample_catalog();
         rf_watches_init(&watches, &counters);
         watches.count = RF_WATCHES_WORKER_MAX - WATCHES_MAX; /* of others */

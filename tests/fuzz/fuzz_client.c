@@ -31,15 +31,15 @@ static void require(bool condition)
 
 static void check_owner(const struct regfast_owner *owner)
 {
-    require(memchr(owner->id, '\0', sizeof(owner->id)) != NULL && owner->id[0] != '\0');
-    require(memchr(owner->addr, '\0', sizeof(owner->addr)) != NULL && owner->addr[0] != '\0');
+    require(memchr(owner->id, '\0', sizeof(owner->id)) != nullptr && owner->id[0] != '\0');
+    require(memchr(owner->addr, '\0', sizeof(owner->addr)) != nullptr && owner->addr[0] != '\0');
 }
 
 static void call_owners(struct regfast_client *client, bool is_match_many, char *error)
 {
-    static const struct regfast_key keys[OWNERS_COUNT] = {{"a", 1}, {"b", 1}, {NULL, 0}};
+    static const struct regfast_key keys[OWNERS_COUNT] = {{"a", 1}, {"b", 1}, {nullptr, 0}};
     struct regfast_owner *owners = calloc(OWNERS_COUNT, sizeof(*owners));
-    require(owners != NULL);
+    require(owners != nullptr);
     int code = is_match_many ? regfast_match_many(client, "web", keys, OWNERS_COUNT, owners, error,
                                                   REGFAST_ERROR_SIZE)
                              : regfast_owners(client, "web", "k", 1, OWNERS_COUNT, owners, error,
@@ -54,9 +54,9 @@ static void call_owners(struct regfast_client *client, bool is_match_many, char 
 
 static void call_members(struct regfast_client *client, char *error)
 {
-    struct regfast_member_list *list = NULL;
+    struct regfast_member_list *list = nullptr;
     if (regfast_members(client, "web", &list, error, REGFAST_ERROR_SIZE) < 0) {
-        require(list == NULL);
+        require(list == nullptr);
         return;
     }
     for (size_t i = 0; i < list->count; i++) {
@@ -68,9 +68,9 @@ static void call_members(struct regfast_client *client, char *error)
 
 static void call_groups(struct regfast_client *client, char *error)
 {
-    struct regfast_group_list *list = NULL;
+    struct regfast_group_list *list = nullptr;
     if (regfast_groups(client, &list, error, REGFAST_ERROR_SIZE) < 0) {
-        require(list == NULL);
+        require(list == nullptr);
         return;
     }
     for (size_t i = 0; i < list->count; i++) {
@@ -82,16 +82,16 @@ static void call_groups(struct regfast_client *client, char *error)
 
 static void call_info(struct regfast_client *client, char *error)
 {
-    struct regfast_info_list *list = NULL;
+    struct regfast_info_list *list = nullptr;
     if (regfast_info(client, &list, error, REGFAST_ERROR_SIZE) < 0) {
-        require(list == NULL);
+        require(list == nullptr);
         return;
     }
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_info *entry = list->entries[i];
         require(entry->name[0] != '\0');
-        require((entry->type == REGFAST_INFO_TEXT) == (entry->text != NULL));
-        require(entry->text == NULL || strlen(entry->text) <= RF_WIRE_INFO_TEXT_SIZE_MAX);
+        require((entry->type == REGFAST_INFO_TEXT) == (entry->text != nullptr));
+        require(entry->text == nullptr || strlen(entry->text) <= RF_WIRE_INFO_TEXT_SIZE_MAX);
     }
     regfast_info_list_free(list);
 }
@@ -110,7 +110,7 @@ static void call_watch(struct regfast_client *client, char *error)
             code == REGFAST_EDENIED);
     require(regfast_watch_status(watch, &status) == 0);
     require((status.state == REGFAST_WATCH_EMPTY) == (status.updates == 0));
-    require(regfast_reader_new(watch, &reader, NULL, 0) == 0);
+    require(regfast_reader_new(watch, &reader, nullptr, 0) == 0);
     code = regfast_local_match(reader, "k", 1, &owner);
     require((code == 0) == (status.in_ring_count > 0));
     if (code == 0) {
@@ -148,7 +148,7 @@ static void call(struct regfast_client *client, unsigned which)
         call_info(client, error);
         break;
     case 6:
-        (void)regfast_ping(client, NULL, error, sizeof(error)); /* the reply may be right */
+        (void)regfast_ping(client, nullptr, error, sizeof(error)); /* the reply may be right */
         break;
     default:
         call_watch(client, error);
@@ -165,11 +165,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         .size = sizeof(options), .connect_timeout_ms = TIMEOUT_MS, .call_timeout_ms = TIMEOUT_MS};
     struct regfast_client *client;
     /* Nobody listens on that port: the retry ends at once. */
-    require(regfast_open("127.0.0.1:1", &options, &client, NULL, 0) == 0);
+    require(regfast_open("127.0.0.1:1", &options, &client, nullptr, 0) == 0);
     require(socketpair(AF_UNIX, SOCK_STREAM, 0, fds) == 0);
     require(send(fds[1], data + 1, size - 1, MSG_DONTWAIT) == (ssize_t)size - 1);
     require(shutdown(fds[1], SHUT_WR) == 0);
-    require(rf_client_adopt(client, fds[0], NULL) == 0);
+    require(rf_client_adopt(client, fds[0], nullptr) == 0);
     call(client, data[0]);
     regfast_close(client);
     (void)close(fds[1]); /* what the client sent is dropped */

@@ -46,7 +46,7 @@ static void ask(enum rf_dns_transport transport, const uint8_t *data, size_t siz
     static struct rf_sampler sampler;
     static struct rf_dns_cache cache;
     static uint8_t reply[RF_DNS_REPLY_SIZE_MAX];
-    catalog = catalog == NULL ? make_catalog() : catalog;
+    catalog = catalog == nullptr ? make_catalog() : catalog;
     const struct rf_dns_context context = {.catalog = catalog,
                                            .counters = &counters,
                                            .sampler = &sampler,

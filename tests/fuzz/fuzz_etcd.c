@@ -31,8 +31,8 @@ static bool publish(void *context, const struct rf_source_group *group)
         struct rf_placement_spec spec;
         member.group = group->name;
         member.state = member.weight == 0 ? RF_MEMBER_DRAINING : member.state;
-        RF_ASSERT(rf_placement_spec_parse(reported->placement, &spec, NULL) == 0);
-        RF_ASSERT(rf_member_check(&member, NULL) == 0);
+        RF_ASSERT(rf_placement_spec_parse(reported->placement, &spec, nullptr) == 0);
+        RF_ASSERT(rf_member_check(&member, nullptr) == 0);
         for (size_t j = 0; j < i; j++) {
             RF_ASSERT(strcmp(group->members[j].id, reported->id) != 0 ||
                       rf_member_is_equal(&group->members[j], reported));
@@ -64,7 +64,7 @@ static void on_skipped(void *context, struct rf_slice key, const char *reason)
 {
     (void)context;
     (void)key;
-    RF_ASSERT(reason == NULL || reason[0] != '\0');
+    RF_ASSERT(reason == nullptr || reason[0] != '\0');
 }
 
 static void watch(struct rf_slice bytes)
@@ -73,8 +73,8 @@ static void watch(struct rf_slice bytes)
     seals = rf_etcd_seals_new(
         &(struct rf_etcd_seals_config){.publish = publish, .highest_token = highest_token});
     struct rf_etcd_store *store = rf_etcd_store_new(&(struct rf_etcd_store_config){
-        "regfast", 16384, NULL, on_changed, on_committed, .skipped = on_skipped});
-    struct rf_etcd_frames frames = {0};
+        "regfast", 16384, nullptr, on_changed, on_committed, .skipped = on_skipped});
+    struct rf_etcd_frames frames = {};
     struct rf_etcd_time now = {RF_S, 1};
     const size_t part_max = 1 + bytes.size % 97;
     int code = RF_EMORE;
@@ -86,8 +86,8 @@ static void watch(struct rf_slice bytes)
         for (code = 0;
              code == 0 && (code = rf_etcd_frames_next(&frames, &etcd__watch_response__descriptor,
                                                       4096, &message)) == 0;) {
-            code = rf_etcd_store_apply_events(store, 1, (Etcd__WatchResponse *)message, NULL);
-            protobuf_c_message_free_unpacked(message, NULL);
+            code = rf_etcd_store_apply_events(store, 1, (Etcd__WatchResponse *)message, nullptr);
+            protobuf_c_message_free_unpacked(message, nullptr);
             for (int turn = 0; turn < 2; turn++) {
                 struct rf_etcd_proposal proposal;
                 now.ns += 11 * RF_S;
@@ -107,11 +107,11 @@ static char *rewrite(enum rf_etcd_kind kind, struct rf_slice text)
 {
     union rf_etcd_value *value;
     size_t size;
-    if (rf_etcd_value_parse(kind, text, &value, &size, NULL) < 0) {
-        return NULL;
+    if (rf_etcd_value_parse(kind, text, &value, &size, nullptr) < 0) {
+        return nullptr;
     }
     char *written = rf_etcd_value_format(kind, value);
-    RF_ASSERT(written != NULL);
+    RF_ASSERT(written != nullptr);
     free(value);
     return written;
 }
@@ -120,13 +120,13 @@ static void import(struct rf_slice input)
 {
     const struct rf_etcd_import any = {.prefix = "a/", .formats = ~0U};
     struct rf_etcd_name name;
-    if (rf_etcd_import_parse_key(&any, input, &name, NULL) == 0) {
+    if (rf_etcd_import_parse_key(&any, input, &name, nullptr) == 0) {
         RF_ASSERT(name.group[0] != '\0' && rf_etcd_last_segment(name.id)[0] != '\0');
     }
     union rf_etcd_value *value;
     size_t size;
-    if (rf_etcd_import_parse_value(&any, "id", input, &value, &size, NULL) == 0) {
-        RF_ASSERT(strchr(value->lease.member.addr, ':') != NULL);
+    if (rf_etcd_import_parse_value(&any, "id", input, &value, &size, nullptr) == 0) {
+        RF_ASSERT(strchr(value->lease.member.addr, ':') != nullptr);
         free(value);
     }
 }
@@ -138,14 +138,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     import(input);
     struct rf_etcd_name name;
     char key[RF_ETCD_KEY_SIZE];
-    if (rf_etcd_key_parse("regfast", input, &name, NULL) == 0) {
+    if (rf_etcd_key_parse("regfast", input, &name, nullptr) == 0) {
         RF_ASSERT(rf_slice_equal(
             input, rf_etcd_key_format("regfast", name.kind, name.group, name.id, key)));
     }
     for (int kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
         char *once = rewrite((enum rf_etcd_kind)kind, input);
-        char *twice = once != NULL ? rewrite((enum rf_etcd_kind)kind, rf_slice_text(once)) : NULL;
-        RF_ASSERT(once == NULL || (twice != NULL && strcmp(once, twice) == 0));
+        char *twice =
+            once != nullptr ? rewrite((enum rf_etcd_kind)kind, rf_slice_text(once)) : nullptr;
+        RF_ASSERT(once == nullptr || (twice != nullptr && strcmp(once, twice) == 0));
         free(once);
         free(twice);
     }

@@ -42,7 +42,7 @@ static void check_set(struct rf_heap *heap, const struct rf_set *set)
 static struct rf_slice encode(const struct rf_handover_envelope *envelope)
 {
     const size_t size =
-        rf_envelope_encode_header(envelope, NULL) + rf_envelope_encode_body(envelope, NULL);
+        rf_envelope_encode_header(envelope, nullptr) + rf_envelope_encode_body(envelope, nullptr);
     uint8_t *bytes = rf_calloc_waiting(size);
     (void)rf_envelope_encode_body(envelope, bytes + rf_envelope_encode_header(envelope, bytes));
     return rf_slice(bytes, size);
@@ -51,9 +51,9 @@ static struct rf_slice encode(const struct rf_handover_envelope *envelope)
 /* The decoder ignores some bytes and merges labels, so this compares two encodings of its own. */
 static void check_envelope(const struct rf_handover_envelope *envelope)
 {
-    struct rf_heap heap = {0};
+    struct rf_heap heap = {};
     const struct rf_slice encoded = encode(envelope);
-    struct rf_handover_envelope copy = {0};
+    struct rf_handover_envelope copy = {};
     struct rf_slice input = encoded;
     const bool is_valid =
         rf_envelope_decode_header(&copy, &input) && rf_envelope_decode_body(&copy, &input, &heap);
@@ -64,7 +64,7 @@ static void check_envelope(const struct rf_handover_envelope *envelope)
     check_set(&heap, copy.asked_keys);
     check_set(&heap, copy.claimed_keys);
     check_set(&heap, copy.awaited_keys);
-    RF_ASSERT(rf_labels_without(copy.labels, copy.keys.ranges) == NULL);
+    RF_ASSERT(rf_labels_without(copy.labels, copy.keys.ranges) == nullptr);
     free((void *)encoded.data);
     free((void *)again.data);
     rf_heap_sweep(&heap);

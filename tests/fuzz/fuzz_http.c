@@ -19,7 +19,7 @@ struct head {
 static struct rf_slice take_line(struct rf_slice *rest)
 {
     const struct rf_slice line = rf_scan_until(rest, '\r');
-    RF_ASSERT(rf_scan_skip(rest, "\n") && memchr(line.data, '\n', line.size) == NULL);
+    RF_ASSERT(rf_scan_skip(rest, "\n") && memchr(line.data, '\n', line.size) == nullptr);
     return line;
 }
 
@@ -33,12 +33,12 @@ static const char *take_bytes(struct rf_slice *rest, size_t size)
 
 static struct head take_head(struct rf_slice *rest)
 {
-    struct head head = {0};
+    struct head head = {};
     struct rf_slice line = take_line(rest);
     RF_ASSERT(rf_scan_skip(&line, "HTTP/1.1 ") && rf_scan_number(&line, 10, &head.status));
     RF_ASSERT(head.status >= 100 && head.status <= 505 && rf_scan_skip(&line, " "));
     while ((line = take_line(rest)).size > 0) {
-        RF_ASSERT(memchr(line.data, ':', line.size) != NULL);
+        RF_ASSERT(memchr(line.data, ':', line.size) != nullptr);
         head.is_chunked |= rf_scan_is(line, "Transfer-Encoding: chunked");
         head.is_last |= rf_scan_is(line, "Connection: close");
         if (rf_scan_skip(&line, "Content-Length: ")) {
@@ -71,8 +71,8 @@ static void take_body(struct rf_slice *rest, struct head head)
     const char *body = take_bytes(rest, head.has_length ? head.length : rest->size);
     /* Without any buffer an error has no body. Long lists would make the fuzzer slow. */
     if (head.is_json && (head.length > 0 || head.status == 200) && head.length < 4096) {
-        json_t *json = json_loadb(body, head.length, JSON_REJECT_DUPLICATES, NULL);
-        RF_ASSERT(json != NULL);
+        json_t *json = json_loadb(body, head.length, JSON_REJECT_DUPLICATES, nullptr);
+        RF_ASSERT(json != nullptr);
         json_decref(json);
     }
 }
@@ -101,7 +101,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const uint8_t *in = data + DIALOGUE_PLAN_SIZE;
     size -= DIALOGUE_PLAN_SIZE;
     check_replies(dialogue_run(&rf_http_protocol, data, in, size, outputs[0]),
-                  memmem(in, size, "HEAD ", 5) != NULL);
+                  memmem(in, size, "HEAD ", 5) != nullptr);
 
     const uint8_t plans[2][DIALOGUE_PLAN_SIZE] = {{data[0], UINT8_MAX}, {0, UINT8_MAX}};
     const struct dialogue cut = dialogue_run(&rf_http_protocol, plans[0], in, size, outputs[0]);
@@ -109,7 +109,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         dialogue_run(&rf_http_protocol, plans[1], in, size, outputs[1]);
     /* The sizes of chunks depend on the remaining capacity. */
     if (!cut.is_gone && !complete.is_gone &&
-        memmem(cut.output, cut.output_size, ": chunked\r", 10) == NULL) {
+        memmem(cut.output, cut.output_size, ": chunked\r", 10) == nullptr) {
         RF_ASSERT(cut.output_size == complete.output_size);
         RF_ASSERT(memcmp(cut.output, complete.output, cut.output_size) == 0);
     }

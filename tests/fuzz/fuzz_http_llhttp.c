@@ -161,16 +161,17 @@ static size_t check_request(const uint8_t *data, size_t size)
     static struct rf_server_counters counters;
     static struct rf_buffer_pool pool = {.size_max = 1 << 20};
     static struct reference reference;
-    struct rf_http_parser parser = {0};
+    struct rf_http_parser parser = {};
     struct rf_rpc call;
-    rf_rpc_init(&call, NULL, &(struct rf_service_context){.counters = &counters, .pool = &pool});
+    rf_rpc_init(&call, nullptr, &(struct rf_service_context){.counters = &counters, .pool = &pool});
     size_t used = 0;
     for (size_t step = 1; step > 0; used += step) {
         step = rf_http_parse(&parser, &call, data + used, size - used);
     }
     parse_reference(&reference, data, size);
     /* For us a tab around a value is always whitespace. llhttp refuses it in some headers. */
-    if (!call.reply.is_complete && memchr(data, '\t', used) == NULL && is_comparable(&reference)) {
+    if (!call.reply.is_complete && memchr(data, '\t', used) == nullptr &&
+        is_comparable(&reference)) {
         if (call.request.is_complete) {
             compare(&reference, &parser, &call, used);
         } else if (used == size) { /* we must not wait for more of a complete request */

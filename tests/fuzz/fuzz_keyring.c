@@ -34,9 +34,9 @@ static void check_again(const struct rf_keyring *keyring)
     char text[RF_KEYS_MAX * 48 + 2];
     struct rf_keyring *again;
     size_t size = format(keyring, text);
-    int code = rf_keyring_new(&again, NULL);
+    int code = rf_keyring_new(&again, nullptr);
     RF_ASSERT(code == 0);
-    code = rf_keyring_file_parse(rf_slice(text, size), again, NULL);
+    code = rf_keyring_file_parse(rf_slice(text, size), again, nullptr);
     RF_ASSERT(code == 0);
     RF_ASSERT(rf_keyring_count(again) == rf_keyring_count(keyring));
     for (size_t i = 0; i < rf_keyring_count(keyring); i++) {
@@ -48,11 +48,11 @@ static void check_again(const struct rf_keyring *keyring)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct rf_keyring *keyring;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     /* A copy of just this size: reading behind its end is seen. */
     uint8_t *text = malloc(size + (size == 0));
-    int code = rf_keyring_new(&keyring, NULL);
-    RF_ASSERT(text != NULL && code == 0);
+    int code = rf_keyring_new(&keyring, nullptr);
+    RF_ASSERT(text != nullptr && code == 0);
     if (size > 0) {
         memcpy(text, data, size);
     }

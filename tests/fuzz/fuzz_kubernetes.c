@@ -21,9 +21,9 @@ static bool put(struct rf_kubernetes_context *context, const struct rf_source_gr
         }
         struct rf_member member = *reported;
         member.group = group->name;
-        member.placement = NULL; /* the reconciler ignores a bad one, and caps the weight */
+        member.placement = nullptr; /* the reconciler ignores a bad one, and caps the weight */
         member.weight = member.weight < RF_REPLICAS_MAX ? member.weight : RF_REPLICAS_MAX;
-        RF_ASSERT(rf_member_check(&member, NULL) == 0);
+        RF_ASSERT(rf_member_check(&member, nullptr) == 0);
     }
     return true;
 }
@@ -31,14 +31,14 @@ static bool put(struct rf_kubernetes_context *context, const struct rf_source_gr
 static void skip(struct rf_kubernetes_context *context, const char *object, const char *reason)
 {
     (void)context;
-    RF_ASSERT(strlen(object) > 0 && (reason == NULL || strlen(reason) > 0));
+    RF_ASSERT(strlen(object) > 0 && (reason == nullptr || strlen(reason) > 0));
 }
 
 static const struct rf_group_state *find(struct rf_kubernetes_context *context, const char *group)
 {
     (void)context;
     (void)group;
-    return NULL;
+    return nullptr;
 }
 
 static void list_nothing(struct rf_reflector *reflector, enum rf_reflector_channel channel,
@@ -50,15 +50,15 @@ static void list_nothing(struct rf_reflector *reflector, enum rf_reflector_chann
                    "{\"kind\":\"%s\",\"metadata\":{\"resourceVersion\":\"1\"},\"items\":[]}", kind);
     RF_ASSERT(rf_reflector_begin(reflector, channel, RF_S, &request));
     rf_reflector_receive(reflector, channel, rf_slice_text(page), RF_S);
-    rf_reflector_end(reflector, channel, 200, NULL, RF_S);
+    rf_reflector_end(reflector, channel, 200, nullptr, RF_S);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct rf_kubernetes_context context = {
         .size_max = 64 << 10, .put = put, .find = find, .skip = skip};
-    struct rf_reflector *reflector = rf_reflector_new(&context, NULL);
-    RF_ASSERT(reflector != NULL);
+    struct rf_reflector *reflector = rf_reflector_new(&context, nullptr);
+    RF_ASSERT(reflector != nullptr);
     list_nothing(reflector, RF_REFLECTOR_SERVICES, "ServiceList");
     list_nothing(reflector, RF_REFLECTOR_CUSTOM, "EndpointSliceList");
     bool is_running[RF_REFLECTOR_CHANNELS_COUNT] = {false};
@@ -73,7 +73,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             struct rf_reflector_request request;
             now_ns += RF_REFLECTOR_PROBE_INTERVAL_MS * RF_MS;
             is_running[channel] = rf_reflector_begin(reflector, channel, now_ns, &request);
-            RF_ASSERT(is_running[channel] ? strpbrk(request.path, " \r\n#") == NULL
+            RF_ASSERT(is_running[channel] ? strpbrk(request.path, " \r\n#") == nullptr
                                           : channel == RF_REFLECTOR_PROBE);
         }
         if (is_running[channel] && i > start) {
@@ -82,7 +82,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         start = i + 1;
         if (mark == '\f' || mark == '\v') {
             if (is_running[channel]) {
-                rf_reflector_end(reflector, channel, 200, mark == '\v' ? "reset" : NULL, now_ns);
+                rf_reflector_end(reflector, channel, 200, mark == '\v' ? "reset" : nullptr, now_ns);
             }
             is_running[channel] = false;
             channel = RF_REFLECTOR_DATA;

@@ -20,10 +20,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     /* Measuring and decoding agree; exactly enough space is enough, less is not. */
     int plain_size = rf_lzw_decode(input, plain, sizeof(plain));
-    RF_ASSERT(rf_lzw_decode(input, NULL, sizeof(plain)) == plain_size);
+    RF_ASSERT(rf_lzw_decode(input, nullptr, sizeof(plain)) == plain_size);
     if (plain_size > 0) {
         uint8_t *exact = malloc((size_t)plain_size);
-        RF_ASSERT(exact != NULL);
+        RF_ASSERT(exact != nullptr);
         RF_ASSERT(rf_lzw_decode(input, exact, (size_t)plain_size) == plain_size);
         RF_ASSERT(memcmp(exact, plain, (size_t)plain_size) == 0);
         RF_ASSERT(rf_lzw_decode(input, exact, (size_t)plain_size - 1) == RF_ELIMIT);
@@ -34,7 +34,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     size_t encoded_size_max = rf_lzw_encoded_size_max(size);
     uint8_t *encoded = malloc(encoded_size_max);
     uint8_t *again = malloc(size + 1);
-    RF_ASSERT(encoded != NULL && again != NULL);
+    RF_ASSERT(encoded != nullptr && again != nullptr);
     int encoded_size = rf_lzw_encode(&workspace, input, encoded, encoded_size_max);
     RF_ASSERT(encoded_size > 0);
     int again_size = rf_lzw_decode(rf_slice(encoded, (size_t)encoded_size), again, size + 1);

@@ -56,7 +56,7 @@ static void put_known(struct rf_member_table *table, struct input *input)
         member.state = RF_MEMBER_DRAINING;
         member.weight = 0;
     }
-    const int code = rf_member_table_put(table, &member, NULL);
+    const int code = rf_member_table_put(table, &member, nullptr);
     RF_ASSERT(code == 0 || code == 1);
 }
 
@@ -73,21 +73,21 @@ static void put_gossiped(struct rf_member_table *table, struct input *input)
         return;
     }
     member.state = member.weight == 0 ? RF_MEMBER_DRAINING : RF_MEMBER_ALIVE;
-    if (rf_member_check(&member, NULL) == 0) {
+    if (rf_member_check(&member, nullptr) == 0) {
         if (member.weight > REPLICAS_MAX) {
             member.weight = REPLICAS_MAX;
         }
-        const int code = rf_member_table_put(table, &member, NULL);
+        const int code = rf_member_table_put(table, &member, nullptr);
         RF_ASSERT(code == 0 || code == 1);
     }
 }
 
 static struct rf_catalog *commit(struct rf_member_table *table)
 {
-    struct rf_catalog *catalog = NULL;
-    const int code = rf_member_table_commit(table, &catalog, NULL);
+    struct rf_catalog *catalog = nullptr;
+    const int code = rf_member_table_commit(table, &catalog, nullptr);
     RF_ASSERT(code == 0);
-    if (catalog != NULL) {
+    if (catalog != nullptr) {
         rf_catalog_check(catalog);
     }
     return catalog;
@@ -95,26 +95,26 @@ static struct rf_catalog *commit(struct rf_member_table *table)
 
 static void check_resent(const struct rf_catalog *received)
 {
-    struct rf_member_table *table = NULL;
-    const int code = rf_member_table_new(received->default_spec, &table, NULL);
+    struct rf_member_table *table = nullptr;
+    const int code = rf_member_table_new(received->default_spec, &table, nullptr);
     RF_ASSERT(code == 0);
     for (size_t i = 0; i < received->groups_count; i++) {
         const struct rf_group *group = rf_catalog_group_at(received, i);
         for (size_t j = group->members_count; j-- > 0;) {
-            const int put_code = rf_member_table_put(table, rf_group_member_at(group, j), NULL);
+            const int put_code = rf_member_table_put(table, rf_group_member_at(group, j), nullptr);
             RF_ASSERT(put_code == 1);
         }
     }
     struct rf_catalog *resent = commit(table);
-    RF_ASSERT(resent != NULL && resent->digest == received->digest);
+    RF_ASSERT(resent != nullptr && resent->digest == received->digest);
     RF_ASSERT(resent->groups_count == received->groups_count);
     for (size_t i = 0; i < received->groups_count; i++) {
         for (uint64_t key = 0; key < 4; key++) {
             const uint64_t hash = key << 62;
             const struct rf_member *a = rf_group_owner(rf_catalog_group_at(received, i), hash);
             const struct rf_member *b = rf_group_owner(rf_catalog_group_at(resent, i), hash);
-            RF_ASSERT((a == NULL) == (b == NULL));
-            RF_ASSERT(a == NULL || strcmp(a->id, b->id) == 0);
+            RF_ASSERT((a == nullptr) == (b == nullptr));
+            RF_ASSERT(a == nullptr || strcmp(a->id, b->id) == 0);
         }
     }
     rf_catalog_free(resent);
@@ -140,8 +140,8 @@ static void step(struct rf_member_table *table, struct input *input, struct rf_c
     case 3: {
         struct rf_catalog *catalog = commit(table);
         struct rf_catalog **slot = &held[next_byte(input) % HELD_COUNT];
-        if (catalog != NULL) {
-            if (*slot != NULL) {
+        if (catalog != nullptr) {
+            if (*slot != nullptr) {
                 rf_catalog_check(*slot);
             }
             rf_catalog_free(*slot);
@@ -161,11 +161,11 @@ static void step(struct rf_member_table *table, struct input *input, struct rf_c
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct input input = {data, data + size};
-    struct rf_catalog *held[HELD_COUNT] = {NULL};
-    struct rf_member_table *table = NULL;
+    struct rf_catalog *held[HELD_COUNT] = {nullptr};
+    struct rf_member_table *table = nullptr;
     const enum rf_placement placement =
         next_byte(&input) % 2 == 0 ? RF_PLACEMENT_V2 : RF_PLACEMENT_CRC32;
-    const int code = rf_member_table_new(RF_PLACEMENT_SPEC(placement), &table, NULL);
+    const int code = rf_member_table_new(RF_PLACEMENT_SPEC(placement), &table, nullptr);
     RF_ASSERT(code == 0);
     while (input.at < input.end) {
         step(table, &input, held);
@@ -176,11 +176,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                    .weight = 1,
                                    .has_weight = true,
                                    .state = RF_MEMBER_FAILED};
-    const int put_code = rf_member_table_put(table, &last, NULL);
+    const int put_code = rf_member_table_put(table, &last, nullptr);
     RF_ASSERT(put_code >= 0);
     struct rf_catalog *catalog = commit(table);
     rf_member_table_free(table);
-    if (catalog != NULL) {
+    if (catalog != nullptr) {
         check_resent(catalog);
     }
     for (size_t i = 0; i < HELD_COUNT; i++) {

@@ -33,7 +33,7 @@ static void open_packet(const struct rf_envelope *envelope, const uint8_t *data,
         size_t size_max = bytes.size + 128; /* all keys of a struct that came as an array */
         uint8_t *encoded = malloc(size_max);
         uint8_t *again = malloc(size_max);
-        RF_ASSERT(encoded != NULL && again != NULL);
+        RF_ASSERT(encoded != nullptr && again != nullptr);
         struct rf_packer packer = rf_packer(encoded, size_max);
         int encoded_size = rf_message_encode(&message, &packer);
         RF_ASSERT(encoded_size > 0); /* never much longer than what a peer sent, names included */

@@ -33,13 +33,14 @@ static uint8_t buffer[RF_PEER_FRAME_SIZE_MAX];
 
 static int open_peer(struct cluster *cluster, int index)
 {
-    return rf_leases_open(cluster->registry, index == 0 ? "r1" : "r2", (uint64_t)index + 1, NULL);
+    return rf_leases_open(cluster->registry, index == 0 ? "r1" : "r2", (uint64_t)index + 1,
+                          nullptr);
 }
 
 static void open_third(struct cluster *cluster)
 {
-    cluster->to_third = rf_leases_open(cluster->registry, "third", 101, NULL);
-    cluster->from_third = rf_leases_open(cluster->third, "me", 100, NULL);
+    cluster->to_third = rf_leases_open(cluster->registry, "third", 101, nullptr);
+    cluster->from_third = rf_leases_open(cluster->third, "me", 100, nullptr);
     RF_ASSERT(cluster->to_third >= 0 && cluster->from_third >= 0);
 }
 
@@ -47,9 +48,9 @@ static void check_view(struct rf_leases *leases)
 {
     struct rf_lease_view view;
     for (; rf_leases_peek_change(leases, &view); rf_leases_consume_change(leases)) {
-        RF_ASSERT(view.lease == NULL ||
-                  rf_lease_request_check(&(struct rf_lease_request){.lease = *view.lease}, NULL) ==
-                      0);
+        RF_ASSERT(
+            view.lease == nullptr ||
+            rf_lease_request_check(&(struct rf_lease_request){.lease = *view.lease}, nullptr) == 0);
     }
     const struct rf_leases_status status = rf_leases_status(leases);
     RF_ASSERT(status.size >= 1 && status.size <= RF_LEASES_SIZE_MAX);
@@ -60,7 +61,7 @@ static bool check_copy(void *third, const struct rf_mark_record *record)
 {
     const struct rf_mark *mark = &record->mark;
     const struct rf_mark *copy = rf_leases_find_mark(third, mark);
-    RF_ASSERT(copy != NULL && rf_mark_compare(copy, mark) == 0);
+    RF_ASSERT(copy != nullptr && rf_mark_compare(copy, mark) == 0);
     return true;
 }
 
@@ -69,12 +70,13 @@ static void relay(struct cluster *cluster)
     int code = 0;
     for (size_t size;
          code == 0 && (size = rf_leases_send(cluster->third, cluster->from_third, buffer)) > 0;) {
-        code =
-            rf_leases_receive(cluster->registry, cluster->to_third, rf_slice(buffer, size), NULL);
+        code = rf_leases_receive(cluster->registry, cluster->to_third, rf_slice(buffer, size),
+                                 nullptr);
     }
     for (size_t size;
          code == 0 && (size = rf_leases_send(cluster->registry, cluster->to_third, buffer)) > 0;) {
-        code = rf_leases_receive(cluster->third, cluster->from_third, rf_slice(buffer, size), NULL);
+        code =
+            rf_leases_receive(cluster->third, cluster->from_third, rf_slice(buffer, size), nullptr);
     }
     RF_ASSERT(code == 0 || code == -ETIMEDOUT || code == -ESTALE);
     if (code < 0) {
@@ -82,7 +84,7 @@ static void relay(struct cluster *cluster)
         rf_leases_close(cluster->third, cluster->from_third);
         open_third(cluster);
     } else {
-        rf_leases_visit_marks(cluster->registry, &(uint64_t){0}, check_copy, cluster->third);
+        rf_leases_visit_marks(cluster->registry, &(uint64_t){}, check_copy, cluster->third);
     }
     for (int i = 0; i < 2; i++) {
         while (rf_leases_send(cluster->registry, cluster->peers[i], buffer) > 0) {
@@ -95,17 +97,18 @@ static void relay(struct cluster *cluster)
 static void read_frames(struct rf_slice bytes)
 {
     static const uint8_t key[16] = {1};
-    struct rf_keyring *keyring = NULL;
+    struct rf_keyring *keyring = nullptr;
     struct rf_peer_framing framing;
-    RF_ASSERT(rf_keyring_new(&keyring, NULL) == 0 &&
-              rf_keyring_add(keyring, rf_slice(key, sizeof(key)), NULL) == 0);
+    RF_ASSERT(rf_keyring_new(&keyring, nullptr) == 0 &&
+              rf_keyring_add(keyring, rf_slice(key, sizeof(key)), nullptr) == 0);
     rf_keyring_set_verify(keyring, bytes.size % 2 == 0, true);
     RF_ASSERT(rf_peer_framing_init(&framing, rf_slice_text("")) == 0);
     struct rf_slice message;
     for (int size;
-         (size = rf_peer_frame_read(&framing, keyring, bytes, buffer, &message, NULL)) > 0;) {
+         (size = rf_peer_frame_read(&framing, keyring, bytes, buffer, &message, nullptr)) > 0;) {
         RF_ASSERT((size_t)size <= bytes.size);
-        RF_ASSERT(message.data == NULL || !rf_keyring_verifies_incoming(keyring)); /* no forgery */
+        RF_ASSERT(message.data == nullptr ||
+                  !rf_keyring_verifies_incoming(keyring)); /* no forgery */
         bytes = rf_slice(bytes.data + size, bytes.size - (size_t)size);
     }
     rf_keyring_free(keyring);
@@ -116,7 +119,7 @@ static void run(struct cluster *cluster, enum command command, struct rf_slice b
     const unsigned number = bytes.size > 0 ? bytes.data[0] : 0;
     if (command == MESSAGE_1 || command == MESSAGE_2) {
         int *stream = &cluster->peers[command];
-        if (rf_leases_receive(cluster->registry, *stream, bytes, NULL) < 0) {
+        if (rf_leases_receive(cluster->registry, *stream, bytes, nullptr) < 0) {
             rf_leases_close(cluster->registry, *stream);
             *stream = open_peer(cluster, command);
         }
@@ -145,7 +148,7 @@ static void run(struct cluster *cluster, enum command command, struct rf_slice b
                                      .kind =
                                          (enum rf_mark_kind)(number / 2 % RF_MARK_REBALANCING_OFF),
                                      .weight = 1};
-        RF_ASSERT(rf_leases_set_mark(cluster->registry, &mark, true, &(uint64_t){0}, NULL) == 0);
+        RF_ASSERT(rf_leases_set_mark(cluster->registry, &mark, true, &(uint64_t){}, nullptr) == 0);
     } else if (command == FRAMES) {
         read_frames(bytes);
     } else {
@@ -159,8 +162,8 @@ static void run(struct cluster *cluster, enum command command, struct rf_slice b
                                                  .lease.member.ttl_s = 1 + number};
         struct rf_lease_result result;
         uint64_t version;
-        const int code =
-            rf_leases_write(cluster->registry, &request, NULL, NULL, &result, &version, NULL);
+        const int code = rf_leases_write(cluster->registry, &request, nullptr, nullptr, &result,
+                                         &version, nullptr);
         RF_ASSERT(code == 0 || code == -EEXIST || code == -EIDRM || code == RF_ELIMIT);
     }
 }
@@ -172,7 +175,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         &(struct rf_leases_config){.name = "me", .run = 100, .host_probe_port = 9}, cluster.time);
     cluster.third =
         rf_leases_new(&(struct rf_leases_config){.name = "third", .run = 101}, cluster.time);
-    RF_ASSERT(cluster.registry != NULL && cluster.third != NULL);
+    RF_ASSERT(cluster.registry != nullptr && cluster.third != nullptr);
     rf_leases_set_gossip(cluster.registry,
                          &(struct rf_leases_gossip){.has_exchanged = true, .seeds_count = 2});
     cluster.peers[0] = open_peer(&cluster, 0);

@@ -35,20 +35,20 @@ static uint8_t next_byte(struct input *input)
 static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cursor changes,
                             const struct rf_wire_watch_head *head)
 {
-    struct rf_member_table *table = NULL;
+    struct rf_member_table *table = nullptr;
     struct rf_wire_member change;
     struct rf_placement_spec spec;
-    char placement[RF_NAME_SIZE_MAX + 1] = {0};
+    char placement[RF_NAME_SIZE_MAX + 1] = {};
     memcpy(placement, head->placement.data, head->placement.size);
-    if (rf_placement_spec_parse(placement, &spec, NULL) < 0) {
+    if (rf_placement_spec_parse(placement, &spec, nullptr) < 0) {
         return 0;
     }
-    int code = rf_member_table_new(spec, &table, NULL);
+    int code = rf_member_table_new(spec, &table, nullptr);
     RF_ASSERT(code == 0);
     const struct rf_view *view = rf_replica_view(replica);
-    for (size_t i = 0; !head->is_snapshot && view->group != NULL && i < view->group->members_count;
-         i++) {
-        code = rf_member_table_put(table, rf_group_member_at(view->group, i), NULL);
+    for (size_t i = 0;
+         !head->is_snapshot && view->group != nullptr && i < view->group->members_count; i++) {
+        code = rf_member_table_put(table, rf_group_member_at(view->group, i), nullptr);
         RF_ASSERT(code >= 0);
     }
     while (rf_wire_watch_next(&changes, &change)) {
@@ -58,7 +58,7 @@ static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cur
         }
         struct rf_member member = change.member;
         member.group = "web";
-        code = rf_member_table_put(table, &member, NULL);
+        code = rf_member_table_put(table, &member, nullptr);
         RF_ASSERT(code >= 0 || code == -EINVAL || code == RF_ELIMIT);
     }
     const uint64_t digest = rf_member_table_sums(table, "web").digest;
@@ -73,7 +73,7 @@ static void check_view(struct rf_replica *replica, struct regfast_reader *reader
     rf_replica_status(replica, 1, 1, &status);
     RF_ASSERT((status.state == REGFAST_WATCH_EMPTY) == (view->kind == RF_VIEW_UNKNOWN));
     RF_ASSERT(status.version == view->version);
-    if (view->group != NULL) {
+    if (view->group != nullptr) {
         rf_group_check(view->group);
         RF_ASSERT(status.digest == view->group->digest);
     }
@@ -81,11 +81,11 @@ static void check_view(struct rf_replica *replica, struct regfast_reader *reader
         struct regfast_owner owner;
         struct regfast_choice choice;
         int code = regfast_local_match(reader, &key, sizeof(key), &owner);
-        RF_ASSERT((code == 0) == (view->ring != NULL));
-        if (code == 0 && view->group != NULL) { /* it is: a ring is a group's */
+        RF_ASSERT((code == 0) == (view->ring != nullptr));
+        if (code == 0 && view->group != nullptr) { /* it is: a ring is a group's */
             const uint64_t hash = rf_placement_spec_hash(view->group->spec, &key, sizeof(key));
             const struct rf_member *wanted = rf_group_owner(view->group, hash);
-            RF_ASSERT(wanted != NULL && strcmp(owner.id, wanted->id) == 0);
+            RF_ASSERT(wanted != nullptr && strcmp(owner.id, wanted->id) == 0);
             RF_ASSERT(strcmp(owner.addr, wanted->addr) == 0);
             code = regfast_local_match_with(
                 reader, &key, sizeof(key),
@@ -118,10 +118,10 @@ static void take_page(struct rf_replica *replica, struct input *input, bool is_m
     size = size < left ? size : left;
     /* In a block of its own, for the sanitizer. */
     uint8_t *payload = malloc(size + 1);
-    RF_ASSERT(payload != NULL);
+    RF_ASSERT(payload != nullptr);
     memcpy(payload, input->at, size);
     input->at += size;
-    if (rf_wire_watch_reply_decode(payload, size, &page, NULL) == 0 && is_light(page.changes)) {
+    if (rf_wire_watch_reply_decode(payload, size, &page, nullptr) == 0 && is_light(page.changes)) {
         if (is_made_right) {
             page.head.digest = digest_with(replica, page.changes, &page.head);
             page.head.instance = page.head.is_snapshot || replica->instance == 0
@@ -130,7 +130,7 @@ static void take_page(struct rf_replica *replica, struct input *input, bool is_m
             page.head.version |= replica->version;
         }
         const uint64_t refused = replica->status.refused;
-        const int code = rf_replica_page(replica, &page, 1, NULL);
+        const int code = rf_replica_page(replica, &page, 1, nullptr);
         RF_ASSERT(code == 0 || code == 1 || code == RF_EMALFORMED || code == RF_EDIGEST ||
                   code == RF_ELIMIT || code == RF_EUNAVAILABLE);
         RF_ASSERT((code == RF_EUNAVAILABLE) == (replica->status.refused > refused));
@@ -141,11 +141,11 @@ static void take_page(struct rf_replica *replica, struct input *input, bool is_m
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct input input = {data, data + size};
-    struct rf_replica *replica = NULL;
-    struct regfast_reader *reader = NULL;
+    struct rf_replica *replica = nullptr;
+    struct regfast_reader *reader = nullptr;
     uint64_t instance;
     uint64_t version;
-    int code = rf_replica_new("web", &replica, NULL);
+    int code = rf_replica_new("web", &replica, nullptr);
     RF_ASSERT(code == 0);
     code = rf_replica_reader_new(replica, &reader);
     RF_ASSERT(code == 0);

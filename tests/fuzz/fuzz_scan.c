@@ -41,12 +41,12 @@ static bool mix_lost(const struct rf_ring *with, uint16_t slot, const struct rf_
 static uint64_t moves_of(const struct rf_ring *before, const struct rf_ring *after)
 {
     uint64_t sum = 0;
-    struct rf_ring_move *moves = NULL;
+    struct rf_ring_move *moves = nullptr;
     size_t count = 0;
     const uint16_t leaver = (uint16_t)(rf_ring_slots_count(before) - 1);
-    const bool is_ok = rf_ring_diff(before, after, &moves, &count, NULL) == 0 &&
+    const bool is_ok = rf_ring_diff(before, after, &moves, &count, nullptr) == 0 &&
                        mix_lost(before, leaver, after, &sum) &&
-                       (after == NULL || mix_lost(after, 0, before, &sum));
+                       (after == nullptr || mix_lost(after, 0, before, &sum));
     RF_ASSERT(is_ok);
     for (size_t i = 0; i < count; i++) {
         RF_ASSERT(moves[i].from == leaver);
@@ -112,23 +112,24 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         (void)snprintf(texts[count][1], sizeof(texts[0][1]), "%u", bytes[0]);
         members[count] = (struct rf_ring_member){
             texts[count][0], points < MEMBER_POINTS_MAX ? points : MEMBER_POINTS_MAX,
-            texts[count][1], NULL, NULL};
+            texts[count][1], nullptr, nullptr};
         total += points;
     }
     if (count == 0) {
         return 0;
     }
-    struct rf_ring *tables[2] = {0};
-    struct rf_ring *scanned[2] = {0};
+    struct rf_ring *tables[2] = {};
+    struct rf_ring *scanned[2] = {};
     const struct rf_ring_change join = {.added = members, .added_count = count};
     const struct rf_ring_change leave = {.removed_slots = &(uint16_t){(uint16_t)(count - 1)},
                                          .removed_count = 1};
     const bool is_ok =
-        rf_ring_build(RF_PLACEMENT_V2, members, count, &tables[0], NULL) == 0 &&
-        rf_ring_derive(NULL, &join, &scanned[0], NULL) == 0 &&
-        rf_ring_add_shares(scanned[0], NULL) == 0 &&
-        (count == 1 || (rf_ring_build(RF_PLACEMENT_V2, members, count - 1, &tables[1], NULL) == 0 &&
-                        rf_ring_derive(tables[0], &leave, &scanned[1], NULL) == 0));
+        rf_ring_build(RF_PLACEMENT_V2, members, count, &tables[0], nullptr) == 0 &&
+        rf_ring_derive(nullptr, &join, &scanned[0], nullptr) == 0 &&
+        rf_ring_add_shares(scanned[0], nullptr) == 0 &&
+        (count == 1 ||
+         (rf_ring_build(RF_PLACEMENT_V2, members, count - 1, &tables[1], nullptr) == 0 &&
+          rf_ring_derive(tables[0], &leave, &scanned[1], nullptr) == 0));
     RF_ASSERT(is_ok && !rf_ring_has_table(scanned[0]) && !rf_ring_has_table(scanned[1]));
     RF_ASSERT(moves_of(tables[0], tables[1]) == moves_of(scanned[0], scanned[1]));
     for (size_t i = 0; i < count; i++) {

@@ -76,7 +76,7 @@ static int make_serf_message(struct fuzz *fuzz, struct rf_packer *packer)
 {
     static const char *const queries[] = {"_serf_ping", "_serf_conflict", "_serf_list-keys",
                                           "_serf_use-key", "deploy"};
-    struct rf_serf_message message = {0};
+    struct rf_serf_message message = {};
     uint8_t choice = (uint8_t)take(fuzz, 1);
     switch (choice % 5) {
     case 0:
@@ -124,7 +124,7 @@ static int make_serf_message(struct fuzz *fuzz, struct rf_packer *packer)
 
 static int make_node_message(struct fuzz *fuzz, struct rf_packer *packer)
 {
-    struct rf_message message = {0};
+    struct rf_message message = {};
     uint8_t choice = (uint8_t)take(fuzz, 1);
     uint32_t incarnation = (uint32_t)take(fuzz, 1);
     struct rf_slice name = take_name(fuzz);
@@ -166,10 +166,10 @@ static void stream(struct fuzz *fuzz, struct rf_slice bytes, bool is_reply)
     if (rf_stream_parser_feed(&parser, bytes.data, bytes.size) == 1) {
         const struct rf_stream_message *message = rf_stream_parser_message(&parser);
         const uint8_t *replies[MACHINES];
-        size_t sizes[MACHINES] = {0};
+        size_t sizes[MACHINES] = {};
         for (int i = 0; i < MACHINES; i++) {
             if (is_reply) {
-                rf_serf_exchange_done(fuzz->serfs[i], fuzz->now_ns, fuzz->exchange_id, 0, NULL,
+                rf_serf_exchange_done(fuzz->serfs[i], fuzz->now_ns, fuzz->exchange_id, 0, nullptr,
                                       message);
             } else if (!rf_serf_accept(fuzz->serfs[i], fuzz->now_ns, &from, message, &replies[i],
                                        &sizes[i])) {
@@ -244,21 +244,22 @@ static void local_call(struct fuzz *fuzz)
     for (int i = 0; i < MACHINES; i++) {
         uint64_t join_id;
         if (choice < 100) {
-            codes[i] = rf_serf_join(fuzz->serfs[i], fuzz->now_ns, &from, 1, &join_id, NULL);
+            codes[i] = rf_serf_join(fuzz->serfs[i], fuzz->now_ns, &from, 1, &join_id, nullptr);
         } else if (choice < 200) {
-            codes[i] = rf_serf_set_meta(fuzz->serfs[i], fuzz->now_ns, &choice, 1, NULL);
+            codes[i] = rf_serf_set_meta(fuzz->serfs[i], fuzz->now_ns, &choice, 1, nullptr);
         } else if (choice < 220) {
             const struct rf_serf_query_params question = {.name = "_serf_list-keys",
                                                           .payload = rf_slice_text("\x07\x80"),
                                                           .relay_factor = choice % 4};
             uint64_t ask_id;
-            codes[i] = rf_serf_send_query(fuzz->serfs[i], fuzz->now_ns, &question, &ask_id, NULL);
+            codes[i] =
+                rf_serf_send_query(fuzz->serfs[i], fuzz->now_ns, &question, &ask_id, nullptr);
         } else if (choice < 240) {
             codes[i] = 0;
             rf_serf_exchange_done(fuzz->serfs[i], fuzz->now_ns, fuzz->exchange_id, -ECONNREFUSED,
-                                  NULL, NULL);
+                                  nullptr, nullptr);
         } else {
-            codes[i] = rf_serf_leave(fuzz->serfs[i], fuzz->now_ns, NULL);
+            codes[i] = rf_serf_leave(fuzz->serfs[i], fuzz->now_ns, nullptr);
         }
     }
     RF_ASSERT(codes[0] == codes[1]);
@@ -356,7 +357,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint64_t seed = take(&fuzz, 2);
     config.is_encrypted = seed % 2 != 0;
     for (int i = 0; i < MACHINES; i++) {
-        int code = rf_serf_new(&config, seed, fuzz.now_ns, &fuzz.serfs[i], NULL);
+        int code = rf_serf_new(&config, seed, fuzz.now_ns, &fuzz.serfs[i], nullptr);
         RF_ASSERT(code == 0);
     }
     while (fuzz.input.size > 0) {

@@ -68,7 +68,7 @@ static void encode_again(const struct rf_serf_message *message, size_t size)
     size_t size_max = size + 256; /* all keys of a struct that came as an array */
     uint8_t *encoded = malloc(size_max);
     uint8_t *again = malloc(size_max);
-    RF_ASSERT(encoded != NULL && again != NULL);
+    RF_ASSERT(encoded != nullptr && again != nullptr);
     struct rf_packer packer = rf_packer(encoded, size_max);
     int encoded_size = rf_serf_message_encode(message, &packer);
     RF_ASSERT(encoded_size > 0);

@@ -43,7 +43,7 @@ static bool begin(void)
     watched = 0;
     is_preface_sent = false;
     memset(is_watched, 0, sizeof(is_watched));
-    return rf_session_begin(&session, now_ns, NULL) == 0;
+    return rf_session_begin(&session, now_ns, nullptr) == 0;
 }
 
 static void ask(uint8_t step)
@@ -56,18 +56,18 @@ static void ask(uint8_t step)
     size_t size =
         rf_wire_frame_encode(frame, sizeof(frame), step % 2 == 0 ? RF_WIRE_MATCH : RF_WIRE_PING,
                              RF_WIRE_OK, 0, rf_slice(payload, step % sizeof(payload)));
-    require(rf_session_request(&session, frame, size, &tokens[asked++], NULL) == 0);
+    require(rf_session_request(&session, frame, size, &tokens[asked++], nullptr) == 0);
 }
 
 static void watch(void)
 {
     const struct rf_wire_watch_request request = {.group = RF_SLICE("web")};
     if (watched == RF_SESSION_WATCHES_MAX) {
-        require(rf_session_watch(&session, now_ns, &request, tokens, NULL) == RF_ELIMIT);
+        require(rf_session_watch(&session, now_ns, &request, tokens, nullptr) == RF_ELIMIT);
         return;
     }
     is_watched[watched] = true;
-    require(rf_session_watch(&session, now_ns, &request, &watch_tokens[watched++], NULL) == 0);
+    require(rf_session_watch(&session, now_ns, &request, &watch_tokens[watched++], nullptr) == 0);
 }
 
 /* As after a refusal. */
@@ -75,7 +75,7 @@ static void watch_again(void)
 {
     const struct rf_wire_watch_request request = {.group = RF_SLICE("web")};
     if (watched > 0 && is_watched[0]) {
-        require(rf_session_watch(&session, now_ns, &request, &watch_tokens[0], NULL) == 0);
+        require(rf_session_watch(&session, now_ns, &request, &watch_tokens[0], nullptr) == 0);
     }
 }
 
@@ -91,7 +91,7 @@ static void send_some(uint8_t most)
 {
     size_t size;
     const uint8_t *out = rf_session_output(&session, &size);
-    require((size == 0) == (out == NULL));
+    require((size == 0) == (out == nullptr));
     if (size > 0 && !is_preface_sent) {
         require(memcmp(out, rf_wire_preface,
                        size < RF_WIRE_PREFACE_SIZE ? size : RF_WIRE_PREFACE_SIZE) == 0);
@@ -105,7 +105,7 @@ static bool take(void)
 {
     struct rf_session_event event;
     int code;
-    while ((code = rf_session_next(&session, now_ns, &event, NULL)) == 1) {
+    while ((code = rf_session_next(&session, now_ns, &event, nullptr)) == 1) {
         size_t index;
         switch (event.type) {
         case RF_SESSION_REPLY:
@@ -156,7 +156,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         switch (step % 8) {
         case 0:
             if (count == COUNT_MAX) { /* its reply is never delivered */
-                require(rf_session_authenticate(&session, "token", NULL, NULL) == 0);
+                require(rf_session_authenticate(&session, "token", nullptr, nullptr) == 0);
             } else {
                 ask(step / 8);
             }
@@ -176,7 +176,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             break;
         case 4:
             now_ns += count * 20;
-            is_up = rf_session_tick(&session, now_ns, NULL) == 0;
+            is_up = rf_session_tick(&session, now_ns, nullptr) == 0;
             break;
         case 5: /* a part of a reply */
         case 6:

@@ -22,18 +22,19 @@ static void read_snapshot(struct rf_snapshot *snapshot, struct rf_slice bytes)
     RF_ASSERT(code == 0);
     RF_ASSERT(snapshot->skipped_size <= bytes.size);
     rf_previous_nodes_check(&snapshot->previous);
-    RF_ASSERT(rf_previous_nodes_find(&snapshot->previous, rf_slice_text(snapshot->name)) == NULL);
+    RF_ASSERT(rf_previous_nodes_find(&snapshot->previous, rf_slice_text(snapshot->name)) ==
+              nullptr);
 }
 
 static struct rf_serf *restored(const struct rf_snapshot *snapshot)
 {
     struct rf_serf_config config;
-    struct rf_serf *serf = NULL;
+    struct rf_serf *serf = nullptr;
     rf_serf_config_init(&config, RF_GOSSIP_LAN);
     config.swim.name = "me";
     config.swim.address = (struct rf_address){.ip = {10, 0, 0, 1}, .ip_size = 4, .port = 7946};
     config.restore = snapshot;
-    int code = rf_serf_new(&config, 3, 1, &serf, NULL);
+    int code = rf_serf_new(&config, 3, 1, &serf, nullptr);
     RF_ASSERT(code == 0); /* no snapshot keeps a node from starting */
     rf_serf_check(serf);
     return serf;
@@ -57,7 +58,7 @@ static void round_trip(struct rf_slice bytes)
         const struct rf_previous_node *now = again.previous.list[i];
         const struct rf_previous_node *then =
             rf_previous_nodes_find(&snapshot.previous, now->link.name);
-        RF_ASSERT(then != NULL && rf_address_equal(&then->address, &now->address) &&
+        RF_ASSERT(then != nullptr && rf_address_equal(&then->address, &now->address) &&
                   then->was_alive == now->was_alive);
     }
     rf_snapshot_fini(&again);
@@ -70,7 +71,7 @@ static void round_trip(struct rf_slice bytes)
 static void round_trip_sound(struct rf_slice plain)
 {
     uint8_t *bytes = malloc(8 * plain.size + 1);
-    RF_ASSERT(bytes != NULL);
+    RF_ASSERT(bytes != nullptr);
     size_t used = 0;
     while (plain.size >= 2) {
         size_t size = plain.data[1] < plain.size - 2 ? plain.data[1] : plain.size - 2;

@@ -119,7 +119,7 @@ static void drain(struct rf_swim *swim, struct message_rules_view *view)
     }
     struct rf_swim_event event;
     while (rf_swim_next(swim, &event)) {
-        RF_ASSERT(event.type == RF_SWIM_EVENT_LOST || event.name.data != NULL);
+        RF_ASSERT(event.type == RF_SWIM_EVENT_LOST || event.name.data != nullptr);
     }
     rf_records_clear(swim->out);
 }
@@ -173,10 +173,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         config.meta_size = sizeof(tags) - 1;
     }
     uint64_t now_ns = 1;
-    struct rf_swim *swim = NULL;
-    struct rf_records out = {0};
-    struct message_rules_view view = {0};
-    int code = rf_swim_new(&config, &out, seed, now_ns, &swim, NULL);
+    struct rf_swim *swim = nullptr;
+    struct rf_records out = {};
+    struct message_rules_view view = {};
+    int code = rf_swim_new(&config, &out, seed, now_ns, &swim, nullptr);
     RF_ASSERT(code == 0);
     while (input.size > 0) {
         uint32_t incarnation = swim->incarnation;

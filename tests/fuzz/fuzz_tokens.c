@@ -26,7 +26,7 @@ static void check_token(const struct rf_tokens *tokens, const struct rf_token *t
             const struct rf_slice text = rf_patterns_take(&rest).text;
             RF_ASSERT(rf_patterns_match(token->patterns[grant], text));
             RF_ASSERT(count == 0 ? rf_slice_equal_text(text, RF_REGISTRY_GROUP)
-                                 : memmem(file.data, file.size, text.data, text.size) != NULL);
+                                 : memmem(file.data, file.size, text.data, text.size) != nullptr);
         }
     }
     RF_ASSERT(count == token->patterns_count + 1 && count <= RF_TOKEN_PATTERNS_MAX + 1);
@@ -38,7 +38,7 @@ static void check_tokens(const struct rf_tokens *tokens, struct rf_slice file)
 {
     char *copy = strndup((const char *)file.data, file.size);
     size_t count = 0;
-    for (char *rest = copy, *line; (line = strsep(&rest, "\n")) != NULL;) {
+    for (char *rest = copy, *line; (line = strsep(&rest, "\n")) != nullptr;) {
         line += strspn(line, " \t\r");
         line[strcspn(line, " \t\r")] = '\0';
         if (*line != '\0' && *line != '#') {
@@ -54,7 +54,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct rf_slice file = rf_slice(size > 0 ? data : (const uint8_t *)"", size);
     struct rf_tokens *tokens;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     const int code = rf_tokens_parse(file, &tokens, &err);
     if (code == 0) {
         check_tokens(tokens, file);

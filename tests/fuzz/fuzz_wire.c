@@ -16,7 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     size_t frame_size = size - 1;
     uint8_t *frame = malloc(frame_size > 0 ? frame_size : 1); /* exact: reads past it are seen */
-    if (frame == NULL) {
+    if (frame == nullptr) {
         abort();
     }
     memcpy(frame, data + 1, frame_size);

@@ -60,7 +60,7 @@ static void write_input(const char *name, const uint8_t *data, size_t size)
     char path[4096];
     snprintf(path, sizeof(path), "%s/%s", write_dir, name);
     FILE *file = fopen(path, "wb");
-    if (file == NULL || fwrite(data, 1, size, file) != size || fclose(file) != 0) {
+    if (file == nullptr || fwrite(data, 1, size, file) != size || fclose(file) != 0) {
         fail("cannot write", path);
     }
 }
@@ -69,29 +69,29 @@ static void replay_file(const char *path)
 {
     FILE *file = fopen(path, "rb");
     struct stat status;
-    if (file == NULL || fstat(fileno(file), &status) != 0) {
+    if (file == nullptr || fstat(fileno(file), &status) != 0) {
         fail("cannot open", path);
     }
     size_t size = (size_t)status.st_size;
     /* Exactly as large as the input, so that the address sanitizer sees a read past its end. */
     uint8_t *text = malloc(size > 0 ? size : 1);
-    if (text == NULL || fread(text, 1, size, file) != size) {
+    if (text == nullptr || fread(text, 1, size, file) != size) {
         fail("cannot read", path);
     }
     fclose(file);
     const char *slash = strrchr(path, '/');
-    const char *name = slash == NULL ? path : slash + 1;
+    const char *name = slash == nullptr ? path : slash + 1;
     const char *dot = strrchr(name, '.');
-    if (dot != NULL && strcmp(dot, ".hex") == 0) {
+    if (dot != nullptr && strcmp(dot, ".hex") == 0) {
         size = unhex(text, size, path);
     }
     uint8_t *data = malloc(size > 0 ? size : 1);
-    if (data == NULL) {
+    if (data == nullptr) {
         fail("no memory for", path);
     }
     memcpy(data, text, size);
     free(text);
-    if (write_dir != NULL) {
+    if (write_dir != nullptr) {
         write_input(name, data, size);
     }
     (void)LLVMFuzzerTestOneInput(data, size);
@@ -104,7 +104,7 @@ static int is_candidate(const struct dirent *entry)
     const char *dot = strrchr(entry->d_name, '.');
     /* Notes and dumps beside the inputs. */
     return entry->d_name[0] != '.' &&
-           (dot == NULL || (strcmp(dot, ".dec") != 0 && strcmp(dot, ".md") != 0));
+           (dot == nullptr || (strcmp(dot, ".dec") != 0 && strcmp(dot, ".md") != 0));
 }
 
 static void replay(const char *path)

@@ -62,10 +62,11 @@ void sleep_ms(unsigned ms)
 static bool is_program(const char *name)
 {
     const char *path = getenv("PATH");
-    char *copy = strdup(path == NULL ? "/usr/bin:/bin" : path);
+    char *copy = strdup(path == nullptr ? "/usr/bin:/bin" : path);
     bool is_found = false;
-    char *save = NULL;
-    for (char *part = strtok_r(copy, ":", &save); part != NULL; part = strtok_r(NULL, ":", &save)) {
+    char *save = nullptr;
+    for (char *part = strtok_r(copy, ":", &save); part != nullptr;
+         part = strtok_r(nullptr, ":", &save)) {
         char file[512];
         snprintf(file, sizeof(file), "%s/%s", part, name);
         is_found = is_found || access(file, X_OK) == 0;
@@ -106,8 +107,8 @@ int fixture_begin(void **state)
     memset(&fixture, 0, sizeof(fixture));
     const char *temporary = getenv("TMPDIR");
     snprintf(fixture.directory, sizeof(fixture.directory), "%s/regfast-XXXXXX",
-             temporary == NULL || strlen(temporary) > 40 ? "/tmp" : temporary);
-    if (mkdtemp(fixture.directory) == NULL) {
+             temporary == nullptr || strlen(temporary) > 40 ? "/tmp" : temporary);
+    if (mkdtemp(fixture.directory) == nullptr) {
         perror(fixture.directory);
         return -1;
     }
@@ -122,12 +123,12 @@ int fixture_begin(void **state)
 static void log_print(const char *path)
 {
     FILE *file = fopen(path, "r");
-    if (file == NULL) {
+    if (file == nullptr) {
         return;
     }
     fprintf(stderr, "---- %s\n", strrchr(path, '/') + 1);
     char line[1024];
-    while (fgets(line, sizeof(line), file) != NULL) {
+    while (fgets(line, sizeof(line), file) != nullptr) {
         fputs(line, stderr);
     }
     fclose(file);
@@ -145,11 +146,11 @@ int fixture_end(void **state)
         }
     }
     DIR *directory = opendir(fixture.directory);
-    if (directory == NULL) {
+    if (directory == nullptr) {
         return -1;
     }
     struct dirent *entry;
-    while ((entry = readdir(directory)) != NULL) {
+    while ((entry = readdir(directory)) != nullptr) {
         if (entry->d_name[0] == '.') {
             continue;
         }
@@ -235,7 +236,7 @@ const char *fixture_path(const char *name)
 static void log_write(void *context, enum rf_log_level level, const char *line)
 {
     FILE *file = fopen(context, "ae");
-    if (file != NULL) {
+    if (file != nullptr) {
         struct timespec now;
         clock_gettime(CLOCK_REALTIME, &now);
         fprintf(file, "%lld.%03ld %s %s\n", (long long)now.tv_sec, now.tv_nsec / 1000000,
@@ -346,10 +347,11 @@ static size_t lines_count(const char *name, const char *text, const char *other)
     FILE *stream = fopen(fixture_path(file), "r");
     size_t count = 0;
     char line[4096];
-    while (stream != NULL && fgets(line, sizeof(line), stream) != NULL) {
-        count += strstr(line, text) != NULL && (other == NULL || strstr(line, other) == NULL);
+    while (stream != nullptr && fgets(line, sizeof(line), stream) != nullptr) {
+        count +=
+            strstr(line, text) != nullptr && (other == nullptr || strstr(line, other) == nullptr);
     }
-    if (stream != NULL) {
+    if (stream != nullptr) {
         fclose(stream);
     }
     return count;
@@ -357,7 +359,7 @@ static size_t lines_count(const char *name, const char *text, const char *other)
 
 size_t log_count(const char *name, const char *text)
 {
-    return lines_count(name, text, NULL);
+    return lines_count(name, text, nullptr);
 }
 
 /* Reads until the end of file or the deadline; returns whether the end was reached. */
@@ -401,7 +403,7 @@ int run(unsigned timeout_ms, char **ret_output, const char *const *arguments)
     }
     close(pipe_fds[1]);
     assert_true(pid > 0);
-    char *output = NULL;
+    char *output = nullptr;
     bool is_end = read_all(pipe_fds[0], now_ms() + timeout_ms, &output);
     close(pipe_fds[0]);
     if (!is_end) {
@@ -409,7 +411,7 @@ int run(unsigned timeout_ms, char **ret_output, const char *const *arguments)
     }
     int status = 0;
     waitpid(pid, &status, 0);
-    if (ret_output != NULL) {
+    if (ret_output != nullptr) {
         *ret_output = output;
     } else {
         free(output);
@@ -419,7 +421,7 @@ int run(unsigned timeout_ms, char **ret_output, const char *const *arguments)
 
 void assert_contains(const char *output, const char *text)
 {
-    if (strstr(output, text) == NULL) {
+    if (strstr(output, text) == nullptr) {
         fail_msg("no '%s' in: %s", text, output);
     }
 }
@@ -430,7 +432,7 @@ static bool agent_answers(const struct agent *agent)
 {
     char rpc[96];
     snprintf(rpc, sizeof(rpc), "-rpc-addr=%s", agent->rpc);
-    return run(5000, NULL, ARGUMENTS("serf", "info", rpc)) == 0;
+    return run(5000, nullptr, ARGUMENTS("serf", "info", rpc)) == 0;
 }
 
 void agent_restart(struct agent *agent, const char *const *arguments)
@@ -443,7 +445,7 @@ void agent_restart(struct agent *agent, const char *const *arguments)
     snprintf(rpc, sizeof(rpc), "-rpc-addr=%s", agent->rpc);
     const char *all[FIXTURE_ARGUMENTS_MAX] = {"serf", "agent", node, bind, rpc, "-log-level=info"};
     size_t count = 6;
-    for (; *arguments != NULL; arguments++) {
+    for (; *arguments != nullptr; arguments++) {
         assert_true(count < FIXTURE_ARGUMENTS_MAX - 1);
         all[count++] = *arguments;
     }
@@ -453,7 +455,7 @@ void agent_restart(struct agent *agent, const char *const *arguments)
 
 struct agent agent_start(const char *name, const char *const *arguments)
 {
-    struct agent agent = {0};
+    struct agent agent = {};
     snprintf(agent.name, sizeof(agent.name), "%s", name);
     snprintf(agent.address, sizeof(agent.address), "%s:%u", fixture.host, fixture_port());
     snprintf(agent.rpc, sizeof(agent.rpc), "%s:%u", fixture.host, fixture_port());
@@ -479,11 +481,11 @@ char *agent_run(const struct agent *agent, const char *const *arguments)
     /* `serf` stops reading options at the first argument that is none, so ours goes before. */
     const char *all[FIXTURE_ARGUMENTS_MAX] = {"serf", arguments[0], rpc};
     size_t count = 3;
-    for (size_t i = 1; arguments[i] != NULL; i++) {
+    for (size_t i = 1; arguments[i] != nullptr; i++) {
         assert_true(count < FIXTURE_ARGUMENTS_MAX - 1);
         all[count++] = arguments[i];
     }
-    char *output = NULL;
+    char *output = nullptr;
     int status = run(30000, &output, all);
     if (status != 0) {
         fail_msg("serf %s on %s: exit status %d: %s", arguments[0], agent->name, status, output);
@@ -496,7 +498,7 @@ static json_t *agent_members(const struct agent *agent)
     char *output = agent_run(agent, ARGUMENTS("members", "-format=json"));
     json_error_t error;
     json_t *root = json_loads(output, 0, &error);
-    if (root == NULL) {
+    if (root == nullptr) {
         fail_msg("serf members on %s: %s: %s", agent->name, error.text, output);
     }
     free(output);
@@ -506,7 +508,7 @@ static json_t *agent_members(const struct agent *agent)
 static const char *member_string(const json_t *member, const char *key)
 {
     const char *value = json_string_value(json_object_get(member, key));
-    return value == NULL ? "" : value;
+    return value == nullptr ? "" : value;
 }
 
 static bool agent_sees_with(const struct agent *agent, const char *name, const char *state,
@@ -521,8 +523,8 @@ static bool agent_sees_with(const struct agent *agent, const char *name, const c
         if (strcmp(member_string(member, "name"), name) != 0) {
             continue;
         }
-        is_seen = state == NULL || strcmp(member_string(member, "status"), state) == 0;
-        if (tag != NULL) {
+        is_seen = state == nullptr || strcmp(member_string(member, "status"), state) == 0;
+        if (tag != nullptr) {
             const json_t *tags = json_object_get(member, "tags");
             is_seen = is_seen && strcmp(member_string(tags, tag), value) == 0;
         }
@@ -533,12 +535,12 @@ static bool agent_sees_with(const struct agent *agent, const char *name, const c
 
 bool agent_sees(const struct agent *agent, const char *name, const char *state)
 {
-    return agent_sees_with(agent, name, state, NULL, NULL);
+    return agent_sees_with(agent, name, state, nullptr, nullptr);
 }
 
 bool agent_sees_tag(const struct agent *agent, const char *name, const char *tag, const char *value)
 {
-    return agent_sees_with(agent, name, NULL, tag, value);
+    return agent_sees_with(agent, name, nullptr, tag, value);
 }
 
 size_t agent_members_count(const struct agent *agent, const char *state)
@@ -549,7 +551,7 @@ size_t agent_members_count(const struct agent *agent, const char *state)
     json_t *member;
     json_array_foreach(json_object_get(root, "members"), i, member)
     {
-        count += state == NULL || strcmp(member_string(member, "status"), state) == 0;
+        count += state == nullptr || strcmp(member_string(member, "status"), state) == 0;
     }
     json_decref(root);
     return count;
@@ -593,7 +595,7 @@ static void *measure_starvation(void *unused)
 static void starvation_end(void)
 {
     atomic_store(&starvation.is_over, true);
-    pthread_join(starvation.thread, NULL);
+    pthread_join(starvation.thread, nullptr);
 }
 
 static bool is_quiet_for_a_minute(struct quiet_check (*look)(void *context), void *context,
@@ -617,7 +619,7 @@ void assert_quiet_minute(struct quiet_check (*look)(void *context), void *contex
     size_t complaints = 0;
     atomic_store(&starvation.is_over, false);
     atomic_store(&starvation.late_ms, 0);
-    assert_int_equal(pthread_create(&starvation.thread, NULL, measure_starvation, NULL), 0);
+    assert_int_equal(pthread_create(&starvation.thread, nullptr, measure_starvation, nullptr), 0);
     fixture_at_end(starvation_end);
     for (int i = 1; !is_quiet_for_a_minute(look, context, complaints); i++) {
         unsigned late_ms = atomic_load(&starvation.late_ms);

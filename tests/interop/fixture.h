@@ -147,8 +147,8 @@ void assert_quiet_minute(struct quiet_check (*look)(void *context), void *contex
 /* Fails, showing all of `output`, unless `text` is in it. */
 void assert_contains(const char *output, const char *text);
 
-#define ARGUMENTS(...) ((const char *const[]){__VA_ARGS__, NULL})
-#define NO_ARGUMENTS ((const char *const[]){NULL})
+#define ARGUMENTS(...) ((const char *const[]){__VA_ARGS__, nullptr})
+#define NO_ARGUMENTS ((const char *const[]){nullptr})
 
 /* Waits for `condition` and fails with its text when it has not come true in time. */
 #define assert_within_ms(limit_ms, condition)                                        \

@@ -40,7 +40,7 @@ static void end_all(void)
 {
     for (size_t i = 0; i < RUNNING_MAX; i++) {
         rf_gossip_free(running[i]);
-        running[i] = NULL;
+        running[i] = nullptr;
     }
 }
 
@@ -58,13 +58,13 @@ static void replace(const struct rf_gossip *before, struct rf_gossip *after)
 struct node node_start(const struct rf_gossip_config *config)
 {
     fixture_at_end(end_all);
-    struct node node = {0};
-    struct rf_error err = {0};
+    struct node node = {};
+    struct rf_error err = {};
     snprintf(node.name, sizeof(node.name), "%s", config->name);
     if (rf_gossip_start(config, &node.gossip, &err) < 0) {
         fail_msg("node %s: %s", config->name, err.text);
     }
-    replace(NULL, node.gossip);
+    replace(nullptr, node.gossip);
     char text[RF_ADDRESS_TEXT_SIZE];
     snprintf(node.address, sizeof(node.address), "%s",
              rf_address_format(rf_gossip_bound(node.gossip), text));
@@ -75,20 +75,20 @@ struct node node_start_at(const char *name, const char *seed)
 {
     struct rf_gossip_config *config = node_config(name);
     config->seeds = &seed;
-    config->seeds_count = seed == NULL ? 0 : 1;
+    config->seeds_count = seed == nullptr ? 0 : 1;
     struct node node = node_start(config);
-    config->seeds = NULL;
+    config->seeds = nullptr;
     config->seeds_count = 0;
     return node;
 }
 
 void node_kill(struct node *node)
 {
-    if (node->gossip != NULL) {
-        replace(node->gossip, NULL);
+    if (node->gossip != nullptr) {
+        replace(node->gossip, nullptr);
     }
     rf_gossip_free(node->gossip);
-    node->gossip = NULL;
+    node->gossip = nullptr;
 }
 
 void node_leave(struct node *node)
@@ -100,7 +100,7 @@ void node_leave(struct node *node)
 static bool sees(const struct node *node, const char *name, bool any_state,
                  enum rf_member_state state, const char *tag, const char *value)
 {
-    struct rf_gossip_members *members = NULL;
+    struct rf_gossip_members *members = nullptr;
     assert_int_equal(rf_gossip_members(node->gossip, &members), 0);
     bool is_seen = false;
     for (size_t i = 0; i < members->count; i++) {
@@ -109,10 +109,10 @@ static bool sees(const struct node *node, const char *name, bool any_state,
             continue;
         }
         is_seen = any_state || member->state == state;
-        if (tag != NULL) {
+        if (tag != nullptr) {
             const char *found = rf_gossip_member_tag(member, tag);
-            is_seen = is_seen &&
-                      (found == NULL || value == NULL ? found == value : strcmp(found, value) == 0);
+            is_seen = is_seen && (found == nullptr || value == nullptr ? found == value
+                                                                       : strcmp(found, value) == 0);
         }
     }
     rf_gossip_members_free(members);
@@ -121,7 +121,7 @@ static bool sees(const struct node *node, const char *name, bool any_state,
 
 bool node_sees(const struct node *node, const char *name, enum rf_member_state state)
 {
-    return sees(node, name, false, state, NULL, NULL);
+    return sees(node, name, false, state, nullptr, nullptr);
 }
 
 bool node_sees_tag(const struct node *node, const char *name, const char *tag, const char *value)

@@ -36,7 +36,7 @@ static const uint8_t key_b[] = "fedcba9876543210fedcba9876543210";
 
 SCENARIO(two_nodes_see_each_other_and_their_tags)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     struct rf_gossip_config *config = node_config("b");
     const struct rf_gossip_tag tags[] = {{"group", "web"}, {"addr", "10.0.0.1:80"}};
     const char *seed = a.address;
@@ -49,7 +49,7 @@ SCENARIO(two_nodes_see_each_other_and_their_tags)
     assert_soon(node_sees(&b, "a", RF_MEMBER_ALIVE));
     assert_true(node_sees_tag(&a, "b", "addr", "10.0.0.1:80"));
     assert_true(node_sees_tag(&b, "b", "group", "web"));
-    assert_true(node_sees_tag(&a, "b", "replicas", NULL));
+    assert_true(node_sees_tag(&a, "b", "replicas", nullptr));
     assert_soon(node_status(&b).joined); /* it may hear of a before it has a's reply */
     assert_int_equal(node_status(&a).alive_count, 2);
     node_kill(&b);
@@ -58,29 +58,29 @@ SCENARIO(two_nodes_see_each_other_and_their_tags)
 
 SCENARIO(changed_tags_reach_the_others)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     struct node b = node_start_at("b", a.address);
     assert_soon(node_sees(&a, "b", RF_MEMBER_ALIVE));
     const struct rf_gossip_tag tags[] = {{"replicas", "17"}};
-    assert_int_equal(rf_gossip_set_tags(b.gossip, tags, 1, NULL), 0);
+    assert_int_equal(rf_gossip_set_tags(b.gossip, tags, 1, nullptr), 0);
     assert_soon(node_sees_tag(&a, "b", "replicas", "17"));
-    assert_int_equal(rf_gossip_set_tags(b.gossip, NULL, 0, NULL), 0);
-    assert_soon(node_sees_tag(&a, "b", "replicas", NULL));
+    assert_int_equal(rf_gossip_set_tags(b.gossip, nullptr, 0, nullptr), 0);
+    assert_soon(node_sees_tag(&a, "b", "replicas", nullptr));
     node_kill(&b);
     node_kill(&a);
 }
 
 SCENARIO(a_node_that_leaves_is_seen_as_left)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     struct node b = node_start_at("b", a.address);
     assert_soon(node_sees(&a, "b", RF_MEMBER_ALIVE));
     assert_int_equal(rf_gossip_leave(b.gossip, 15000), 0);
     assert_soon(node_sees(&a, "b", RF_MEMBER_LEFT));
     assert_true(node_status(&b).left);
     assert_int_equal(rf_gossip_leave(b.gossip, 0), 0);
-    struct rf_error err = {0};
-    assert_int_equal(rf_gossip_set_tags(b.gossip, NULL, 0, &err), -ESHUTDOWN);
+    struct rf_error err = {};
+    assert_int_equal(rf_gossip_set_tags(b.gossip, nullptr, 0, &err), -ESHUTDOWN);
     assert_string_equal(err.text, "gossip: the node has left");
     node_kill(&b);
     node_kill(&a);
@@ -88,7 +88,7 @@ SCENARIO(a_node_that_leaves_is_seen_as_left)
 
 SCENARIO(a_node_alone_leaves_without_waiting_for_others)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     uint64_t start_ms = now_ms();
     assert_int_equal(rf_gossip_leave(a.gossip, 15000), 0);
     assert_in_time(now_ms() - start_ms <= 5000);
@@ -97,7 +97,7 @@ SCENARIO(a_node_alone_leaves_without_waiting_for_others)
 
 SCENARIO(a_leave_that_takes_longer_than_the_caller_waits_goes_on)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     struct node b = node_start_at("b", a.address);
     assert_soon(node_sees(&a, "b", RF_MEMBER_ALIVE));
     assert_int_equal(rf_gossip_leave(b.gossip, 0), -ETIMEDOUT);
@@ -109,7 +109,7 @@ SCENARIO(a_leave_that_takes_longer_than_the_caller_waits_goes_on)
 
 SCENARIO(a_node_that_dies_without_a_word_fails_and_may_come_back)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     struct node b = node_start_at("b", a.address);
     char address[64];
     snprintf(address, sizeof(address), "%s", b.address);
@@ -129,7 +129,7 @@ SCENARIO(a_node_that_dies_without_a_word_fails_and_may_come_back)
 
 SCENARIO(a_node_restarted_without_its_memory_is_told_by_who_probes_it)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     struct node b = node_start_at("b", a.address);
     struct node c = node_start_at("c", a.address);
     char address[64];
@@ -154,16 +154,16 @@ static struct rf_gossip_config *bound_to(const char *name, const char *bind, con
     config->bind = bind;
     config->advertise = advertise;
     config->seeds = seed;
-    config->seeds_count = *seed == NULL ? 0 : 1;
+    config->seeds_count = *seed == nullptr ? 0 : 1;
     return config;
 }
 
 SCENARIO(nodes_on_ipv6_see_each_other)
 {
-    const char *seed = NULL;
-    struct node a = node_start(bound_to("a", "[::1]:0", NULL, &seed));
+    const char *seed = nullptr;
+    struct node a = node_start(bound_to("a", "[::1]:0", nullptr, &seed));
     seed = a.address;
-    struct node b = node_start(bound_to("b", "[::1]:0", NULL, &seed));
+    struct node b = node_start(bound_to("b", "[::1]:0", nullptr, &seed));
     assert_soon(node_sees(&a, "b", RF_MEMBER_ALIVE));
     assert_soon(COUNTER(&a, packets_received) >= 3 && COUNTER(&b, packets_received) >= 3);
     assert_int_equal(COUNTER(&a, packet_send_errors) + COUNTER(&b, packet_send_errors), 0);
@@ -173,12 +173,12 @@ SCENARIO(nodes_on_ipv6_see_each_other)
 
 SCENARIO(a_node_bound_to_every_ipv6_address_talks_ipv4_too)
 {
-    const char *seed = NULL;
+    const char *seed = nullptr;
     struct node a = node_start(bound_to("a", "[::]:0", "127.0.0.1", &seed));
     char text[RF_ADDRESS_TEXT_SIZE];
     const struct rf_gossip_status status = node_status(&a);
     seed = rf_address_format(&status.advertised, text);
-    struct node b = node_start(bound_to("b", "127.0.0.1:0", NULL, &seed));
+    struct node b = node_start(bound_to("b", "127.0.0.1:0", nullptr, &seed));
     assert_soon(node_sees(&a, "b", RF_MEMBER_ALIVE));
     assert_soon(COUNTER(&a, packets_received) >= 3 && COUNTER(&b, packets_received) >= 3);
     assert_int_equal(COUNTER(&a, packet_send_errors) + COUNTER(&b, packet_send_errors), 0);
@@ -209,7 +209,7 @@ static struct rf_gossip_config *keyed(const char *name, const struct rf_gossip_k
     config->keys_count = keys_count;
     config->label = label;
     config->seeds = seed;
-    config->seeds_count = *seed == NULL ? 0 : 1;
+    config->seeds_count = *seed == nullptr ? 0 : 1;
     return config;
 }
 
@@ -217,12 +217,12 @@ SCENARIO(only_nodes_with_the_key_get_into_an_encrypted_cluster)
 {
     const struct rf_gossip_key both[] = {{key_a, 32}, {key_b, 32}};
     const struct rf_gossip_key second[] = {{key_b, 32}};
-    const char *seed = NULL;
-    struct node a = node_start(keyed("a", both, 2, NULL, &seed));
+    const char *seed = nullptr;
+    struct node a = node_start(keyed("a", both, 2, nullptr, &seed));
     seed = a.address;
-    struct node b = node_start(keyed("b", both, 2, NULL, &seed));
-    struct node plain = node_start(keyed("plain", NULL, 0, NULL, &seed));
-    struct node wrong = node_start(keyed("wrong", second, 1, NULL, &seed));
+    struct node b = node_start(keyed("b", both, 2, nullptr, &seed));
+    struct node plain = node_start(keyed("plain", nullptr, 0, nullptr, &seed));
+    struct node wrong = node_start(keyed("wrong", second, 1, nullptr, &seed));
     assert_soon(node_sees(&a, "b", RF_MEMBER_ALIVE));
     assert_soon(COUNTER(&a, streams_rejected) >= 1);
     assert_soon(node_status(&plain).join_error[0] != '\0');
@@ -239,7 +239,7 @@ SCENARIO(only_nodes_with_the_key_get_into_an_encrypted_cluster)
 
 SCENARIO(clusters_with_other_labels_do_not_mix)
 {
-    const char *seed = NULL;
+    const char *seed = nullptr;
     const struct rf_gossip_key keys[] = {{key_a, 16}};
     struct node a = node_start(keyed("a", keys, 1, "blue", &seed));
     seed = a.address;
@@ -262,7 +262,8 @@ SCENARIO(a_seed_that_comes_up_later_is_joined)
     struct node b = node_start_at("b", address);
     assert_soon(log_count("b", "join_failed") >= 2);
     assert_true(node_status(&b).join_tries_count >= 2);
-    assert_soon(strstr(node_status(&b).join_error, address) != NULL); /* a round begins without */
+    assert_soon(strstr(node_status(&b).join_error, address) !=
+                nullptr); /* a round begins without */
     assert_int_equal(log_count("b", "warn join_failed"), 1);
     struct rf_gossip_config *config = node_config("a");
     config->bind = address;
@@ -275,7 +276,7 @@ SCENARIO(a_seed_that_comes_up_later_is_joined)
 
 SCENARIO(a_node_that_finds_itself_alone_joins_its_seeds_again)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     struct node b = node_start_at("b", a.address);
     char address[64];
     snprintf(address, sizeof(address), "%s", a.address);
@@ -326,8 +327,8 @@ SCENARIO(a_seed_that_is_the_node_itself_is_passed_over)
 
 static void assert_refused(const struct rf_gossip_config *config, int code, const char *text)
 {
-    struct rf_gossip *gossip = NULL;
-    struct rf_error err = {0};
+    struct rf_gossip *gossip = nullptr;
+    struct rf_error err = {};
     assert_int_equal(rf_gossip_start(config, &gossip, &err), code);
     assert_null(gossip);
     assert_string_equal(err.text, text);
@@ -335,7 +336,7 @@ static void assert_refused(const struct rf_gossip_config *config, int code, cons
 
 SCENARIO(a_port_in_use_is_named_with_its_protocol)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     struct rf_gossip_config *config = node_config("b");
     config->bind = a.address;
     char text[256];
@@ -381,7 +382,7 @@ SCENARIO(a_bad_configuration_is_refused_with_what_would_be_right)
     config->bind = "127.0.0.1:x";
     assert_refused(config, -EINVAL,
                    "gossip: bind: address '127.0.0.1:x': port 'x': allowed 0..65535");
-    config->bind = NULL;
+    config->bind = nullptr;
     assert_refused(config, -EINVAL, "gossip: bind: gossip: no address to bind, expected HOST:PORT");
     *config = good;
     config->advertise = "10.0.0.1:99999";
@@ -391,8 +392,8 @@ SCENARIO(a_bad_configuration_is_refused_with_what_would_be_right)
     const struct rf_gossip_key short_key = {key_a, 15};
     config->keys = &short_key;
     config->keys_count = 1;
-    struct rf_gossip *gossip = NULL;
-    struct rf_error err = {0};
+    struct rf_gossip *gossip = nullptr;
+    struct rf_error err = {};
     assert_int_equal(rf_gossip_start(config, &gossip, &err), -EINVAL);
     assert_non_null(strstr(err.text, "gossip: key 1: "));
     *config = good;
@@ -411,15 +412,15 @@ SCENARIO(a_bad_configuration_is_refused_with_what_would_be_right)
 
 SCENARIO(tags_beyond_their_limit_are_refused_and_the_old_ones_stay)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     const struct rf_gossip_tag small[] = {{"group", "web"}};
-    assert_int_equal(rf_gossip_set_tags(a.gossip, small, 1, NULL), 0);
+    assert_int_equal(rf_gossip_set_tags(a.gossip, small, 1, nullptr), 0);
 
     char value[600];
     memset(value, 'v', sizeof(value) - 1);
     value[sizeof(value) - 1] = '\0';
     const struct rf_gossip_tag large[] = {{"group", value}};
-    struct rf_error err = {0};
+    struct rf_error err = {};
     assert_int_equal(rf_gossip_set_tags(a.gossip, large, 1, &err), RF_ELIMIT);
     assert_string_equal(err.text, "gossip: tags: names and values of 604 bytes do not fit into the "
                                   "allowed 512 bytes, encoded");
@@ -437,7 +438,7 @@ SCENARIO(the_machines_address_stands_for_an_empty_host)
     struct node a = node_start(config);
     const struct rf_gossip_status status = node_status(&a);
     struct rf_address expected;
-    bool is_alone = rf_own_address(NULL, true, &expected) == RF_OWN_LOOPBACK;
+    bool is_alone = rf_own_address(nullptr, true, &expected) == RF_OWN_LOOPBACK;
     expected.port = rf_gossip_bound(a.gossip)->port;
     assert_true(rf_address_equal(&status.advertised, &expected));
     assert_int_equal(log_count("a", is_alone ? "address_is_loopback" : "address_chosen"), 1);
@@ -458,7 +459,7 @@ static int unknown_peer(const struct node *node, int type)
 
 SCENARIO(garbage_packets_are_counted_and_change_nothing)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     struct node b = node_start_at("b", a.address);
     assert_soon(node_sees(&a, "b", RF_MEMBER_ALIVE));
     uint64_t seed = now_ms();
@@ -516,7 +517,7 @@ static size_t stream_answer(const struct node *node, const void *bytes, size_t s
 
 SCENARIO(malformed_streams_are_ended_and_counted)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     static const struct {
         const char *bytes;
         size_t size;
@@ -547,7 +548,7 @@ SCENARIO(malformed_streams_are_ended_and_counted)
 
 SCENARIO(a_stream_that_brings_nothing_is_closed_in_time)
 {
-    struct node a = node_start_at("a", NULL); /* profile local: 1 s */
+    struct node a = node_start_at("a", nullptr); /* profile local: 1 s */
     uint64_t start_ms = now_ms();
     int silent = unknown_peer(&a, SOCK_STREAM);
     int dripping = unknown_peer(&a, SOCK_STREAM);
@@ -621,7 +622,7 @@ SCENARIO(streams_together_buffer_no_more_than_their_limit)
 
 SCENARIO(without_descriptors_it_waits_and_goes_on)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     int waiting[3];
     struct rlimit limit;
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
@@ -658,7 +659,7 @@ static struct rf_gossip_event *event_wait_any(const struct node *node, int timeo
     for (;;) {
         struct rf_gossip_event *event = rf_gossip_event_next(node->gossip);
         const uint64_t at_ms = now_ms();
-        if (event != NULL || at_ms >= deadline_ms) {
+        if (event != nullptr || at_ms >= deadline_ms) {
             return event;
         }
         struct pollfd poll_fd = {.fd = rf_gossip_event_fd(node->gossip), .events = POLLIN};
@@ -671,7 +672,7 @@ static struct rf_gossip_event *event_wait_also(const struct node *node, int time
                                                bool *has_joined)
 {
     struct rf_gossip_event *event;
-    while ((event = event_wait_any(node, timeout_ms)) != NULL &&
+    while ((event = event_wait_any(node, timeout_ms)) != nullptr &&
            (event->kind == RF_GOSSIP_EVENT_JOINED || event->kind == RF_GOSSIP_EVENT_ISOLATION)) {
         assert_int_equal(event->members.count, 0);
         *has_joined |= event->kind == RF_GOSSIP_EVENT_JOINED;
@@ -706,7 +707,7 @@ SCENARIO(the_consumer_hears_of_members_in_order)
     struct node b = node_start_at("b", a.address);
     assert_event(&a, "b", RF_MEMBER_ALIVE);
     const struct rf_gossip_tag tags[] = {{"group", "web"}};
-    assert_int_equal(rf_gossip_set_tags(b.gossip, tags, 1, NULL), 0);
+    assert_int_equal(rf_gossip_set_tags(b.gossip, tags, 1, nullptr), 0);
     struct rf_gossip_event *event = event_wait(&a, FIXTURE_EVENTUALLY_MS);
     assert_non_null(event);
     assert_string_equal(rf_gossip_member_tag(&event->members.items[0], "group"), "web");
@@ -725,7 +726,7 @@ static bool consumer_has_joined(const struct node *node, bool *has_heard)
 {
     bool has_joined = false;
     struct rf_gossip_event *event;
-    while (!has_joined && (event = event_wait_also(node, 0, &has_joined)) != NULL) {
+    while (!has_joined && (event = event_wait_also(node, 0, &has_joined)) != nullptr) {
         *has_heard |= !has_joined && strcmp(event->members.items[0].name, "a") == 0;
         rf_gossip_event_free(event);
     }
@@ -762,11 +763,11 @@ SCENARIO(a_node_with_another_key_has_not_joined)
 {
     const struct rf_gossip_key ours = {key_a, 32};
     const struct rf_gossip_key other = {key_b, 32};
-    const char *seed = NULL;
+    const char *seed = nullptr;
     bool has_heard = false;
-    struct node a = node_start(keyed("a", &ours, 1, NULL, &seed));
+    struct node a = node_start(keyed("a", &ours, 1, nullptr, &seed));
     seed = a.address;
-    struct rf_gossip_config *config = keyed("b", &other, 1, NULL, &seed);
+    struct rf_gossip_config *config = keyed("b", &other, 1, nullptr, &seed);
     config->has_consumer = true;
     struct node b = node_start(config);
     assert_soon(node_status(&b).join_error[0] != '\0');
@@ -808,15 +809,15 @@ SCENARIO(a_consumer_that_falls_behind_is_given_the_whole_list)
     const struct rf_gossip_tag tags[] = {{"n", value}};
     for (int i = 1; i <= CHANGES; i++) {
         snprintf(value, sizeof(value), "%d", i);
-        assert_int_equal(rf_gossip_set_tags(a.gossip, tags, 1, NULL), 0);
+        assert_int_equal(rf_gossip_set_tags(a.gossip, tags, 1, nullptr), 0);
     }
     int members_count = 0;
     int resyncs_count = 0;
     char last[16] = "";
     struct rf_gossip_event *event;
-    while ((event = event_wait(&a, resyncs_count == 0 ? FIXTURE_EVENTUALLY_MS : 300)) != NULL) {
+    while ((event = event_wait(&a, resyncs_count == 0 ? FIXTURE_EVENTUALLY_MS : 300)) != nullptr) {
         const char *tag = rf_gossip_member_tag(&event->members.items[0], "n");
-        snprintf(last, sizeof(last), "%s", tag == NULL ? "" : tag);
+        snprintf(last, sizeof(last), "%s", tag == nullptr ? "" : tag);
         members_count += event->kind == RF_GOSSIP_EVENT_MEMBER;
         resyncs_count += event->kind == RF_GOSSIP_EVENT_RESYNC;
         rf_gossip_event_free(event);
@@ -825,7 +826,7 @@ SCENARIO(a_consumer_that_falls_behind_is_given_the_whole_list)
     assert_int_equal(resyncs_count, 1);
     assert_string_equal(last, value);
     /* What happens afterwards comes one by one again. */
-    assert_int_equal(rf_gossip_set_tags(a.gossip, NULL, 0, NULL), 0);
+    assert_int_equal(rf_gossip_set_tags(a.gossip, nullptr, 0, nullptr), 0);
     assert_event(&a, "a", RF_MEMBER_ALIVE);
     node_kill(&a);
 }
@@ -878,7 +879,7 @@ static bool has_lost_name_to(const struct node *node, const char *name, const st
 
 SCENARIO(a_consumer_that_falls_behind_still_hears_that_the_name_is_lost)
 {
-    struct node older = node_start_at("a", NULL);
+    struct node older = node_start_at("a", nullptr);
     sleep_ms(100);
     struct rf_gossip_config *config = node_config("a");
     config->has_consumer = true;
@@ -889,14 +890,14 @@ SCENARIO(a_consumer_that_falls_behind_still_hears_that_the_name_is_lost)
     const struct rf_gossip_tag tags[] = {{"n", value}};
     for (int i = 1; i <= CHANGES; i++) {
         snprintf(value, sizeof(value), "%d", i);
-        assert_int_equal(rf_gossip_set_tags(a.gossip, tags, 1, NULL), 0);
+        assert_int_equal(rf_gossip_set_tags(a.gossip, tags, 1, nullptr), 0);
     }
     assert_soon(has_lost_name_to(&a, "a", &older)); /* no node can vote, and it is the younger */
     assert_false(node_status(&older).name_lost);
     enum rf_gossip_event_kind last = RF_GOSSIP_EVENT_MEMBER;
     struct rf_gossip_event *event;
     while ((event = event_wait(
-                &a, last == RF_GOSSIP_EVENT_NAME_LOST ? 300 : FIXTURE_EVENTUALLY_MS)) != NULL) {
+                &a, last == RF_GOSSIP_EVENT_NAME_LOST ? 300 : FIXTURE_EVENTUALLY_MS)) != nullptr) {
         last = event->kind;
         rf_gossip_event_free(event);
     }
@@ -935,7 +936,7 @@ SCENARIO(a_node_that_leaves_during_its_look_stays_unseen)
     config->seeds_count = 1;
     struct node a = node_start(config);
     assert_int_equal(poll(&listener, 1, FIXTURE_SOON_MS), 1);
-    int look = accept4(listener.fd, NULL, NULL, SOCK_CLOEXEC);
+    int look = accept4(listener.fd, nullptr, nullptr, SOCK_CLOEXEC);
     assert_true(look >= 0);
     int code = rf_gossip_leave(a.gossip, 0);
     assert_true(code == 0 || code == -ETIMEDOUT);
@@ -981,7 +982,7 @@ SCENARIO(a_registry_that_nobody_answers_tells_that_it_is_isolated)
     const struct rf_gossip_tag tags[] = {{"n", value}};
     for (int i = 0; i < RF_GOSSIP_EVENTS_MAX + 10; i++) { /* the event itself does not fit */
         snprintf(value, sizeof(value), "%d", i);
-        assert_int_equal(rf_gossip_set_tags(a.gossip, tags, 1, NULL), 0);
+        assert_int_equal(rf_gossip_set_tags(a.gossip, tags, 1, nullptr), 0);
     }
     int silent = claim_name(&a, "silent");
     assert_soon(isolation_checks(&a) >= 2); /* the first has ended */
@@ -991,7 +992,7 @@ SCENARIO(a_registry_that_nobody_answers_tells_that_it_is_isolated)
     const uint64_t checks = isolation_checks(&a);
     assert_soon(isolation_checks(&a) >= checks + 3);
     assert_true(node_sees(&a, "silent", RF_MEMBER_ALIVE));
-    rf_gossip_set_isolation(a.gossip, (struct rf_gossip_isolation){0});
+    rf_gossip_set_isolation(a.gossip, (struct rf_gossip_isolation){});
     assert_int_equal(wait_for_isolation(&a, RF_GOSSIP_EVENT_ISOLATION), 0);
     assert_event(&a, "silent", RF_MEMBER_FAILED);
     node_kill(&a);
@@ -1042,7 +1043,7 @@ SCENARIO(a_peer_stream_is_handed_over_unread)
 static bool has_seed_count(const struct node *node, uint32_t count, struct rf_gossip_event *last)
 {
     struct rf_gossip_event *event;
-    while ((event = rf_gossip_event_next(node->gossip)) != NULL) {
+    while ((event = rf_gossip_event_next(node->gossip)) != nullptr) {
         *last = *event;
         rf_gossip_event_free(event);
         assert_true(last->seed_registries_count >= count);
@@ -1056,7 +1057,7 @@ SCENARIO(seeds_count_each_other_registry_once)
     config->bind = "0.0.0.0:0";
     config->advertise = fixture_host();
     struct node b = node_start(config);
-    struct node service = node_start_at("service", NULL);
+    struct node service = node_start_at("service", nullptr);
     char seeds_of_b[2][64]; /* it advertises only the first */
     snprintf(seeds_of_b[0], 64, "%s:%u", fixture_host(), rf_gossip_bound(b.gossip)->port);
     snprintf(seeds_of_b[1], 64, "127.0.0.1:%u", rf_gossip_bound(b.gossip)->port);
@@ -1066,7 +1067,7 @@ SCENARIO(seeds_count_each_other_registry_once)
     config->seeds = seeds;
     config->seeds_count = 4;
     struct node a = node_start(config);
-    struct rf_gossip_event last = {0};
+    struct rf_gossip_event last = {};
     assert_soon(has_seed_count(&a, 2, &last) && last.has_exchanged);
     node_kill(&b);
     node_kill(&service);
@@ -1100,13 +1101,13 @@ SCENARIO(a_key_change_is_visible_to_other_threads_when_it_is_acknowledged)
     config->keys_count = 1;
     struct node a = node_start(config);
     uint64_t generation = 0;
-    struct rf_keyring *keyring = NULL;
+    struct rf_keyring *keyring = nullptr;
     assert_int_equal(rf_gossip_keyring_update(a.gossip, &generation, &keyring), 0);
     assert_int_equal(rf_keyring_count(keyring), 1);
     const struct rf_gossip_keys_request request = {.op = RF_GOSSIP_KEYS_INSTALL,
                                                    .key = "MDEyMzQ1Njc4OWFiY2RlZg=="};
     struct rf_gossip_keys_report *report;
-    assert_int_equal(rf_gossip_keys_query(a.gossip, &request, &report, NULL), 0);
+    assert_int_equal(rf_gossip_keys_query(a.gossip, &request, &report, nullptr), 0);
     rf_gossip_keys_report_free(report);
     assert_int_equal(rf_gossip_keyring_update(a.gossip, &generation, &keyring), 0);
     assert_int_equal(rf_keyring_count(keyring), 2);
@@ -1128,17 +1129,17 @@ static void *read_slowly(void *context)
     struct reader *reader = context;
     while (!atomic_load(&reader->is_done)) {
         struct rf_gossip_event *event = event_wait(reader->node, 50);
-        if (event == NULL) {
+        if (event == nullptr) {
             continue;
         }
         const char *tag = rf_gossip_member_tag(&event->members.items[0], "n");
-        long before = strtol(reader->last, NULL, 10);
-        snprintf(reader->last, sizeof(reader->last), "%s", tag == NULL ? "0" : tag);
+        long before = strtol(reader->last, nullptr, 10);
+        snprintf(reader->last, sizeof(reader->last), "%s", tag == nullptr ? "0" : tag);
         /* Never an older value, whichever path the update took. */
-        if (strtol(reader->last, NULL, 10) < before) {
+        if (strtol(reader->last, nullptr, 10) < before) {
             snprintf(reader->last, sizeof(reader->last), "back");
             atomic_store(&reader->has_all, true);
-            return NULL;
+            return nullptr;
         }
         atomic_store(&reader->has_all, strcmp(reader->last, reader->goal) == 0);
         reader->resyncs_count += event->kind == RF_GOSSIP_EVENT_RESYNC;
@@ -1147,7 +1148,7 @@ static void *read_slowly(void *context)
         }
         rf_gossip_event_free(event);
     }
-    return NULL;
+    return nullptr;
 }
 
 SCENARIO(news_never_go_back_in_time_under_overload)
@@ -1165,9 +1166,9 @@ SCENARIO(news_never_go_back_in_time_under_overload)
     pthread_t thread;
     for (int i = 1; i <= CHANGES; i++) {
         snprintf(value, sizeof(value), "%d", i);
-        assert_int_equal(rf_gossip_set_tags(a.gossip, tags, 1, NULL), 0);
+        assert_int_equal(rf_gossip_set_tags(a.gossip, tags, 1, nullptr), 0);
         if (i == RF_GOSSIP_EVENTS_MAX + 10) {
-            assert_int_equal(pthread_create(&thread, NULL, read_slowly, &reader), 0);
+            assert_int_equal(pthread_create(&thread, nullptr, read_slowly, &reader), 0);
         }
     }
     uint64_t deadline_ms = now_ms() + FIXTURE_EVENTUALLY_MS;
@@ -1176,7 +1177,7 @@ SCENARIO(news_never_go_back_in_time_under_overload)
     }
     sleep_ms(500); /* nothing older follows */
     atomic_store(&reader.is_done, true);
-    pthread_join(thread, NULL);
+    pthread_join(thread, nullptr);
     assert_string_equal(reader.last, value);
     assert_true(reader.resyncs_count >= 1);
     node_kill(&a);
@@ -1189,30 +1190,30 @@ static void *call_all(void *context)
     struct node *node = context;
     for (int i = 0; i < 200; i++) {
         struct rf_gossip_status status;
-        struct rf_gossip_members *members = NULL;
+        struct rf_gossip_members *members = nullptr;
         char value[16];
         snprintf(value, sizeof(value), "%d", i);
         const struct rf_gossip_tag tags[] = {{"n", value}};
         if (rf_gossip_get_status(node->gossip, &status) < 0 ||
             rf_gossip_members(node->gossip, &members) < 0 ||
-            rf_gossip_set_tags(node->gossip, tags, 1, NULL) < 0) {
+            rf_gossip_set_tags(node->gossip, tags, 1, nullptr) < 0) {
             static char failure[] = "a call failed";
             return failure;
         }
         rf_gossip_members_free(members);
     }
-    return NULL;
+    return nullptr;
 }
 
 SCENARIO(many_threads_may_call_at_once)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     pthread_t threads[8];
     for (int i = 0; i < 8; i++) {
-        assert_int_equal(pthread_create(&threads[i], NULL, call_all, &a), 0);
+        assert_int_equal(pthread_create(&threads[i], nullptr, call_all, &a), 0);
     }
     for (int i = 0; i < 8; i++) {
-        void *failure = NULL;
+        void *failure = nullptr;
         pthread_join(threads[i], &failure);
         assert_null(failure);
     }
@@ -1268,7 +1269,7 @@ int main(int argc, char **argv)
     };
     if (argc > 1 && strcmp(argv[1], "ipv6") == 0) {
         need_ipv6();
-        return cmocka_run_group_tests(ipv6, NULL, NULL);
+        return cmocka_run_group_tests(ipv6, nullptr, nullptr);
     }
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

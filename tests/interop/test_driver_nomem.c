@@ -53,22 +53,22 @@ static bool fails_now(void)
 
 void *__wrap_malloc(size_t size)
 {
-    return fails_now() ? NULL : __real_malloc(size);
+    return fails_now() ? nullptr : __real_malloc(size);
 }
 
 void *__wrap_calloc(size_t count, size_t size)
 {
-    return fails_now() ? NULL : __real_calloc(count, size);
+    return fails_now() ? nullptr : __real_calloc(count, size);
 }
 
 void *__wrap_realloc(void *pointer, size_t size)
 {
-    return fails_now() ? NULL : __real_realloc(pointer, size);
+    return fails_now() ? nullptr : __real_realloc(pointer, size);
 }
 
 void *__wrap_aligned_alloc(size_t alignment, size_t size)
 {
-    return fails_now() ? NULL : __real_aligned_alloc(alignment, size);
+    return fails_now() ? nullptr : __real_aligned_alloc(alignment, size);
 }
 /* NOLINTEND(bugprone-reserved-identifier) */
 
@@ -76,7 +76,7 @@ static size_t descriptors_count(void)
 {
     DIR *directory = opendir("/proc/self/fd");
     size_t count = 0;
-    while (readdir(directory) != NULL) {
+    while (readdir(directory) != nullptr) {
         count++;
     }
     closedir(directory);
@@ -99,8 +99,8 @@ SCENARIO(a_start_that_lacks_memory_anywhere_fails_and_leaves_nothing_behind)
     size_t descriptors = descriptors_count();
     size_t number = 1;
     for (;; number++) {
-        struct rf_gossip *gossip = NULL;
-        struct rf_error err = {0};
+        struct rf_gossip *gossip = nullptr;
+        struct rf_error err = {};
         fails_in = number;
         int code = rf_gossip_start(config, &gossip, &err);
         bool has_failed = fails_in == 0;
@@ -136,7 +136,7 @@ SCENARIO(a_registration_that_lacks_memory_anywhere_fails_and_leaves_nothing_behi
     };
     size_t descriptors = descriptors_count();
     for (size_t number = 1;; number++) {
-        struct regfast_registration *registration = NULL;
+        struct regfast_registration *registration = nullptr;
         char error[REGFAST_ERROR_SIZE] = "";
         fails_in = number;
         int code = regfast_register(&options, &registration, error, sizeof(error));
@@ -154,16 +154,16 @@ SCENARIO(a_registration_that_lacks_memory_anywhere_fails_and_leaves_nothing_behi
 
 SCENARIO(calls_that_lack_memory_say_so_and_work_the_next_time)
 {
-    struct node a = node_start_at("a", NULL);
-    struct rf_gossip_members *members = NULL;
+    struct node a = node_start_at("a", nullptr);
+    struct rf_gossip_members *members = nullptr;
     struct rf_gossip_status status;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     fails_in = 1;
     assert_int_equal(rf_gossip_members(a.gossip, &members), -ENOMEM);
     fails_in = 1;
     assert_int_equal(rf_gossip_get_status(a.gossip, &status), -ENOMEM);
     fails_in = 1;
-    assert_int_equal(rf_gossip_set_tags(a.gossip, NULL, 0, &err), -ENOMEM);
+    assert_int_equal(rf_gossip_set_tags(a.gossip, nullptr, 0, &err), -ENOMEM);
     assert_string_equal(err.text, "gossip: out of memory for a call");
     atomic_store(&fails_one_of, 1);
     assert_int_equal(rf_gossip_members(a.gossip, &members), -ENOMEM);
@@ -177,7 +177,7 @@ SCENARIO(calls_that_lack_memory_say_so_and_work_the_next_time)
 static bool consumer_sees(const struct node *node, const char *name, bool *is_alive)
 {
     struct rf_gossip_event *event;
-    while ((event = rf_gossip_event_next(node->gossip)) != NULL) {
+    while ((event = rf_gossip_event_next(node->gossip)) != nullptr) {
         for (size_t i = 0; i < event->members.count; i++) {
             if (strcmp(event->members.items[i].name, name) == 0) {
                 *is_alive = event->members.items[i].state == RF_MEMBER_ALIVE;
@@ -203,20 +203,20 @@ SCENARIO(nodes_that_lack_memory_for_a_while_find_together_afterwards)
     const struct rf_gossip_tag tags[] = {{"n", value}};
     for (int i = 0; i < 200; i++) {
         snprintf(value, sizeof(value), "%d", i);
-        (void)!rf_gossip_set_tags(b.gossip, tags, 1, NULL); /* may say -ENOMEM */
+        (void)!rf_gossip_set_tags(b.gossip, tags, 1, nullptr); /* may say -ENOMEM */
         (void)consumer_sees(&a, "c", &is_alive);
         sleep_ms(10);
     }
     atomic_store(&fails_one_of, 0);
     assert_true(atomic_load(&failures_count) > 10);
-    assert_int_equal(rf_gossip_set_tags(b.gossip, tags, 1, NULL), 0);
+    assert_int_equal(rf_gossip_set_tags(b.gossip, tags, 1, nullptr), 0);
     assert_within_ms(60000, node_sees_tag(&a, "b", "n", value));
     assert_within_ms(60000, node_sees(&a, "c", RF_MEMBER_ALIVE));
     assert_within_ms(60000, node_sees(&c, "b", RF_MEMBER_ALIVE));
     is_alive = false;
     (void)consumer_sees(&a, "c", &is_alive);
     const struct rf_gossip_tag last[] = {{"n", "last"}};
-    assert_int_equal(rf_gossip_set_tags(c.gossip, last, 1, NULL), 0);
+    assert_int_equal(rf_gossip_set_tags(c.gossip, last, 1, nullptr), 0);
     assert_soon(consumer_sees(&a, "c", &is_alive));
     node_kill(&c);
     node_kill(&b);
@@ -232,5 +232,5 @@ int main(void)
         scenario_test(nodes_that_lack_memory_for_a_while_find_together_afterwards),
     };
     is_test_thread = true;
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

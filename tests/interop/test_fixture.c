@@ -28,7 +28,7 @@ static void end_thing(void)
 
 SCENARIO(it_fails_while_nodes_run)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     struct node b = node_start_at("b", a.address);
     fixture_at_end(end_thing);
     node_kill(&b);
@@ -38,7 +38,7 @@ SCENARIO(it_fails_while_nodes_run)
 SCENARIO(the_next_one_has_what_it_needs)
 {
     assert_true(has_ended_thing);
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     assert_int_equal(node_members_count(&a), 1);
     node_kill(&a);
 }
@@ -49,20 +49,20 @@ static int run_both(void)
         scenario_test(it_fails_while_nodes_run),
         scenario_test(the_next_one_has_what_it_needs),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }
 
 static void a_scenario_that_fails_leaves_nothing_behind(void **state)
 {
     (void)state;
-    (void)fflush(NULL);
+    (void)fflush(nullptr);
     pid_t child = fork();
     assert_true(child >= 0);
     if (child == 0) {
         int quiet = open("/dev/null", O_WRONLY | O_CLOEXEC); /* a repeated failure */
         (void)dup2(quiet, STDOUT_FILENO);
         (void)dup2(quiet, STDERR_FILENO);
-        (void)execl("/proc/self/exe", "test_fixture", "fail", NULL);
+        (void)execl("/proc/self/exe", "test_fixture", "fail", nullptr);
         _exit(99);
     }
     int status = 0;
@@ -80,5 +80,5 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_scenario_that_fails_leaves_nothing_behind),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -124,11 +124,11 @@ SCENARIO(one_address_cannot_hold_all_memory_for_streams)
 
 SCENARIO(an_unknown_peer_gets_no_more_bytes_than_it_sent)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     struct node b = node_start_at("b", a.address); /* so that there is gossip to ride on acks */
     assert_soon(node_sees(&a, "b", RF_MEMBER_ALIVE));
     const struct rf_gossip_tag tags[] = {{"group", "something that is worth telling"}};
-    assert_int_equal(rf_gossip_set_tags(a.gossip, tags, 1, NULL), 0);
+    assert_int_equal(rf_gossip_set_tags(a.gossip, tags, 1, nullptr), 0);
     static const uint8_t small[] = {0x00, 0x81, 0xa5, 'S', 'e', 'q', 'N', 'o', 0x01};
     uint8_t bytes[256];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
@@ -171,9 +171,9 @@ static struct node node_with_key(struct sealed *sealed)
     struct rf_gossip_config *config = node_config("a");
     config->keys = keys;
     config->keys_count = 1;
-    assert_int_equal(rf_keyring_new(&sealed->keyring, NULL), 0);
+    assert_int_equal(rf_keyring_new(&sealed->keyring, nullptr), 0);
     assert_int_equal(
-        rf_keyring_add(sealed->keyring, rf_slice(key_bytes, sizeof(key_bytes) - 1), NULL), 0);
+        rf_keyring_add(sealed->keyring, rf_slice(key_bytes, sizeof(key_bytes) - 1), nullptr), 0);
     sealed->envelope = (struct rf_envelope){.keyring = sealed->keyring};
     return node_start(config);
 }
@@ -312,13 +312,13 @@ SCENARIO(numbers_out_of_range_are_not_passed_on_to_a_real_agent)
     assert_int_equal(agent_members_count(&agent, "alive"), 3);
     assert_true(node_sees(&a, "b", RF_MEMBER_ALIVE));
     assert_int_equal(log_count("agent", "EventMemberFailed"), 0);
-    struct rf_serf_stats stats = {0};
+    struct rf_serf_stats stats = {};
     assert_int_equal(rf_gossip_get_serf_stats(a.gossip, &stats), 0);
     assert_true(stats.swim.dropped_out_of_range >= 4 && stats.serf_dropped_out_of_range >= 3);
     assert_true(stats.member_time < 1000 && stats.event_time < 1000);
     /* Its own updates still win: they are newer than the forged ones. */
     const struct rf_gossip_tag tags[] = {{"group", "after"}};
-    assert_int_equal(rf_gossip_set_tags(b.gossip, tags, 1, NULL), 0);
+    assert_int_equal(rf_gossip_set_tags(b.gossip, tags, 1, nullptr), 0);
     assert_soon(agent_sees_tag(&agent, "b", "group", "after"));
     node_leave(&b);
     assert_soon(agent_sees(&agent, "b", "left"));
@@ -370,7 +370,7 @@ static void compound_send(const struct node *node, const struct compound *compou
 static void compound_names(struct compound *compound, const struct rf_address locations[2],
                            uint32_t incarnation, uint32_t guesses)
 {
-    *compound = (struct compound){0};
+    *compound = (struct compound){};
     for (uint32_t i = 0; i < NAMES; i++) {
         char name[16];
         snprintf(name, sizeof(name), "n%u", i);
@@ -394,7 +394,7 @@ static struct node node_with_claims(const struct rf_address locations[2])
     struct rf_gossip_config *config = node_config("a");
     config->profile = RF_GOSSIP_LAN;
     struct node node = node_start(config);
-    struct rf_serf_stats stats = {0};
+    struct rf_serf_stats stats = {};
     compound_names(&compound, locations, 1, 0);
     compound_send(&node, &compound);
     compound_names(&compound, locations, 2, GUESSES);
@@ -441,7 +441,7 @@ int main(int argc, char **argv)
     };
     if (argc > 1 && strcmp(argv[1], "agents") == 0) {
         fixture_need_serf();
-        return cmocka_run_group_tests(among_agents, NULL, NULL);
+        return cmocka_run_group_tests(among_agents, nullptr, nullptr);
     }
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

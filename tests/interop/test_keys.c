@@ -44,7 +44,8 @@ static const char *keys_file(const char *name, const char *first, const char *se
     char file[64];
     char text[256];
     snprintf(file, sizeof(file), "%s.keys", name);
-    snprintf(text, sizeof(text), second == NULL ? "[\"%s\"]" : "[\"%s\", \"%s\"]", first, second);
+    snprintf(text, sizeof(text), second == nullptr ? "[\"%s\"]" : "[\"%s\", \"%s\"]", first,
+             second);
     const char *path = fixture_path(file);
     file_write(path, text);
     return path;
@@ -58,7 +59,7 @@ static bool file_has(const char *name, const char *first, const char *second)
     char text[512] = "";
     snprintf(file, sizeof(file), "%s.keys", name);
     snprintf(expected, sizeof(expected),
-             second == NULL ? "[\n  \"%s\"\n]" : "[\n  \"%s\",\n  \"%s\"\n]", first, second);
+             second == nullptr ? "[\n  \"%s\"\n]" : "[\n  \"%s\",\n  \"%s\"\n]", first, second);
     struct stat stat_of;
     int fd = open(fixture_path(file), O_RDONLY);
     assert_true(fd >= 0);
@@ -83,7 +84,7 @@ static struct {
 /* Waits for all; what the last one returned. */
 static void *threads_join(void)
 {
-    void *result = NULL;
+    void *result = nullptr;
     atomic_store(&beside.is_over, true);
     while (beside.count > 0) {
         pthread_join(beside.threads[--beside.count], &result);
@@ -104,7 +105,7 @@ static void thread_start(void *(*function)(void *context), void *context)
     }
     fixture_at_end(threads_end);
     assert_true(beside.count < THREADS_MAX);
-    assert_int_equal(pthread_create(&beside.threads[beside.count], NULL, function, context), 0);
+    assert_int_equal(pthread_create(&beside.threads[beside.count], nullptr, function, context), 0);
     beside.count++;
 }
 
@@ -120,7 +121,7 @@ static struct node file_node(const char *name, const char *label, const char *se
     config->label = label;
     config->profile = RF_GOSSIP_LAN;
     config->seeds = &seed;
-    config->seeds_count = seed == NULL ? 0 : 1;
+    config->seeds_count = seed == nullptr ? 0 : 1;
     return node_start(config);
 }
 
@@ -128,8 +129,8 @@ static struct rf_gossip_keys_report *ask(const struct node *node, enum rf_gossip
                                          const char *key)
 {
     const struct rf_gossip_keys_request request = {.op = op, .key = key, .relay_factor = 1};
-    struct rf_gossip_keys_report *report = NULL;
-    struct rf_error err = {0};
+    struct rf_gossip_keys_report *report = nullptr;
+    struct rf_error err = {};
     if (rf_gossip_keys_query(node->gossip, &request, &report, &err) < 0) {
         fail_msg("%s: %s", node->name, err.text);
     }
@@ -175,16 +176,16 @@ static const struct rf_gossip_keys_node *node_in(const struct rf_gossip_keys_rep
         }
     }
     fail_msg("no node %s in the report", name);
-    return NULL;
+    return nullptr;
 }
 
 /* The cluster's keys, as `node` gathers them, are just these two (or one), on so many nodes. */
 static void assert_keys(const struct node *node, const char *primary, const char *other,
                         size_t nodes_count)
 {
-    struct rf_gossip_keys_report *report = ask_all(node, RF_GOSSIP_KEYS_LIST, NULL, nodes_count);
+    struct rf_gossip_keys_report *report = ask_all(node, RF_GOSSIP_KEYS_LIST, nullptr, nodes_count);
     assert_int_equal(report->answers_count, nodes_count);
-    assert_int_equal(report->keys_count, other == NULL ? 1 : 2);
+    assert_int_equal(report->keys_count, other == nullptr ? 1 : 2);
     for (size_t i = 0; i < report->keys_count; i++) {
         const struct rf_gossip_keys_key *key = &report->keys[i];
         assert_int_equal(key->nodes_count, nodes_count);
@@ -202,7 +203,7 @@ static void rotate(const struct node *node, const char *from, const char *to, si
     assert_done(node, RF_GOSSIP_KEYS_USE, to, nodes_count);
     assert_keys(node, to, from, nodes_count);
     assert_done(node, RF_GOSSIP_KEYS_REMOVE, from, nodes_count);
-    assert_keys(node, to, NULL, nodes_count);
+    assert_keys(node, to, nullptr, nodes_count);
 }
 
 /* ---- our own nodes ---- */
@@ -212,14 +213,14 @@ SCENARIO(a_rotation_reaches_every_node_and_its_file)
     static const char *const names[] = {"a", "b", "c"};
     struct node nodes[3];
     for (int i = 0; i < 3; i++) {
-        keys_file(names[i], KEY_A, NULL);
-        nodes[i] = file_node(names[i], "blue", i == 0 ? NULL : nodes[0].address);
+        keys_file(names[i], KEY_A, nullptr);
+        nodes[i] = file_node(names[i], "blue", i == 0 ? nullptr : nodes[0].address);
     }
     assert_soon(node_members_count(&nodes[0]) == 3 && node_members_count(&nodes[1]) == 3);
     assert_soon(node_members_count(&nodes[2]) == 3);
     rotate(&nodes[1], KEY_A, KEY_B, 3);
     for (int i = 0; i < 3; i++) {
-        assert_true(file_has(names[i], KEY_B, NULL));
+        assert_true(file_has(names[i], KEY_B, nullptr));
         assert_true(log_count(names[i], "keys_changed operation=install by='b'") >= 1);
         assert_true(
             log_count(names[i], "keys_changed operation=remove by='b' keys=1 written=yes") >= 1);
@@ -237,7 +238,7 @@ SCENARIO(a_rotation_reaches_every_node_and_its_file)
     node_leave(&nodes[2]);
     nodes[2] = file_node("c", "blue", address);
     assert_soon(node_members_count(&nodes[2]) == 3);
-    assert_keys(&nodes[2], KEY_B, NULL, 3);
+    assert_keys(&nodes[2], KEY_B, nullptr, 3);
     for (int i = 0; i < 3; i++) {
         node_kill(&nodes[i]);
     }
@@ -246,9 +247,9 @@ SCENARIO(a_rotation_reaches_every_node_and_its_file)
 SCENARIO(what_a_node_refuses_is_told_with_its_name_and_changes_nothing)
 {
     keys_file("a", KEY_A, KEY_B);
-    keys_file("b", KEY_A, NULL);
-    struct node a = file_node("a", NULL, NULL);
-    struct node b = file_node("b", NULL, a.address);
+    keys_file("b", KEY_A, nullptr);
+    struct node a = file_node("a", nullptr, nullptr);
+    struct node b = file_node("b", nullptr, a.address);
     assert_soon(node_members_count(&a) == 2 && node_members_count(&b) == 2);
 
     struct rf_gossip_keys_report *report = ask(&a, RF_GOSSIP_KEYS_REMOVE, KEY_A);
@@ -265,7 +266,7 @@ SCENARIO(what_a_node_refuses_is_told_with_its_name_and_changes_nothing)
     rf_gossip_keys_report_free(report);
 
     assert_done(&a, RF_GOSSIP_KEYS_REMOVE, KEY_UNKNOWN, 2); /* as with serf */
-    struct rf_gossip_keys_report *list = ask(&b, RF_GOSSIP_KEYS_LIST, NULL);
+    struct rf_gossip_keys_report *list = ask(&b, RF_GOSSIP_KEYS_LIST, nullptr);
     assert_int_equal(list->keys_count, 2);
     assert_string_equal(list->keys[0].text, KEY_A); /* on most nodes: first */
     assert_int_equal(list->keys[0].nodes_count, 2);
@@ -288,11 +289,11 @@ SCENARIO(a_request_that_cannot_be_is_refused_before_anybody_is_asked)
         {.op = RF_GOSSIP_KEYS_LIST, .relay_factor = 6},
         {.op = RF_GOSSIP_KEYS_LIST, .timeout_ms = RF_GOSSIP_KEYS_TIMEOUT_MS_MAX + 1},
     };
-    keys_file("a", KEY_A, NULL);
-    struct node a = file_node("a", NULL, NULL);
+    keys_file("a", KEY_A, nullptr);
+    struct node a = file_node("a", nullptr, nullptr);
     for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++) {
-        struct rf_gossip_keys_report *report = NULL;
-        struct rf_error err = {0};
+        struct rf_gossip_keys_report *report = nullptr;
+        struct rf_error err = {};
         assert_int_equal(rf_gossip_keys_query(a.gossip, &requests[i], &report, &err), -EINVAL);
         assert_true(err.text[0] != '\0');
         assert_null(strstr(err.text, KEY_A));
@@ -304,8 +305,8 @@ SCENARIO(a_request_that_cannot_be_is_refused_before_anybody_is_asked)
 
 SCENARIO(a_node_that_cannot_write_its_file_says_so_and_changes_nothing)
 {
-    keys_file("a", KEY_A, NULL);
-    struct node a = file_node("a", NULL, NULL);
+    keys_file("a", KEY_A, nullptr);
+    struct node a = file_node("a", nullptr, nullptr);
     const char *directory = fixture_path("gone");
     assert_int_equal(mkdir(directory, 0700), 0);
     char path[256];
@@ -339,13 +340,13 @@ SCENARIO(a_node_that_does_not_answer_is_named)
     static const char *const names[] = {"a", "b", "c"};
     struct node nodes[3];
     for (int i = 0; i < 3; i++) {
-        keys_file(names[i], KEY_A, NULL);
-        nodes[i] = file_node(names[i], NULL, i == 0 ? NULL : nodes[0].address);
+        keys_file(names[i], KEY_A, nullptr);
+        nodes[i] = file_node(names[i], nullptr, i == 0 ? nullptr : nodes[0].address);
     }
     assert_soon(node_members_count(&nodes[0]) == 3 && node_members_count(&nodes[1]) == 3);
     node_kill(&nodes[2]);
     uint64_t start_ms = now_ms();
-    struct rf_gossip_keys_report *report = ask(&nodes[0], RF_GOSSIP_KEYS_LIST, NULL);
+    struct rf_gossip_keys_report *report = ask(&nodes[0], RF_GOSSIP_KEYS_LIST, nullptr);
     assert_uint_in_range(now_ms() - start_ms, 3000, 20000); /* serf's time for 3 nodes: 3.2 s */
     assert_int_equal(report->nodes_count, 3);
     assert_int_equal(report->answers_count, 2);
@@ -359,15 +360,15 @@ SCENARIO(a_node_that_does_not_answer_is_named)
 
 SCENARIO(without_encryption_every_node_says_so)
 {
-    struct node a = node_start_at("a", NULL);
+    struct node a = node_start_at("a", nullptr);
     struct node b = node_start_at("b", a.address);
     assert_soon(node_members_count(&a) == 2 && node_members_count(&b) == 2);
-    struct rf_gossip_keys_report *report = ask(&a, RF_GOSSIP_KEYS_LIST, NULL);
+    struct rf_gossip_keys_report *report = ask(&a, RF_GOSSIP_KEYS_LIST, nullptr);
     assert_int_equal(report->errors_count, 2);
     assert_int_equal(report->keys_count, 0);
     assert_contains(node_in(report, "b")->message, "encryption not enabled");
     rf_gossip_keys_report_free(report);
-    struct rf_error err = {0};
+    struct rf_error err = {};
     assert_int_equal(rf_gossip_keys_reload(a.gossip, &err), -ENOENT);
     assert_string_equal(err.text, "gossip: this node has no keyring file");
     node_kill(&b);
@@ -388,13 +389,13 @@ SCENARIO(keys_without_a_file_change_in_memory)
 
 SCENARIO(a_keyring_file_is_read_anew_on_request)
 {
-    keys_file("a", KEY_A, NULL);
-    struct node a = file_node("a", NULL, NULL);
+    keys_file("a", KEY_A, nullptr);
+    struct node a = file_node("a", nullptr, nullptr);
     keys_file("a", KEY_B, KEY_A);
-    assert_keys(&a, KEY_A, NULL, 1); /* not by itself */
-    assert_int_equal(rf_gossip_keys_reload(a.gossip, NULL), 0);
+    assert_keys(&a, KEY_A, nullptr, 1); /* not by itself */
+    assert_int_equal(rf_gossip_keys_reload(a.gossip, nullptr), 0);
     assert_keys(&a, KEY_B, KEY_A, 1);
-    struct rf_error err = {0};
+    struct rf_error err = {};
     file_write(fixture_path("a.keys"), "[\"" KEY_C "\"");
     assert_int_equal(rf_gossip_keys_reload(a.gossip, &err), -EINVAL);
     assert_contains(err.text, "a.keys': line 1: entry 1: unexpected end of file after the key");
@@ -402,17 +403,17 @@ SCENARIO(a_keyring_file_is_read_anew_on_request)
     assert_int_equal(rf_gossip_keys_reload(a.gossip, &err), -EACCES);
     assert_keys(&a, KEY_B, KEY_A, 1); /* as it was */
     assert_done(&a, RF_GOSSIP_KEYS_REMOVE, KEY_A, 1);
-    assert_true(file_has("a", KEY_B, NULL)); /* the next change writes a complete file */
+    assert_true(file_has("a", KEY_B, nullptr)); /* the next change writes a complete file */
     node_kill(&a);
 }
 
 SCENARIO(a_start_with_wrong_keys_says_what_would_be_right)
 {
     const struct rf_gossip_key key = {(const uint8_t *)"third key of 16!", 16};
-    struct rf_gossip *gossip = NULL;
-    struct rf_error err = {0};
+    struct rf_gossip *gossip = nullptr;
+    struct rf_error err = {};
     struct rf_gossip_config *config = node_config("a");
-    config->keyring_file = keys_file("a", KEY_A, NULL);
+    config->keyring_file = keys_file("a", KEY_A, nullptr);
     config->keys = &key;
     config->keys_count = 1;
     assert_int_equal(rf_gossip_start(config, &gossip, &err), -EINVAL);
@@ -422,7 +423,7 @@ SCENARIO(a_start_with_wrong_keys_says_what_would_be_right)
     assert_int_equal(rf_gossip_start(config, &gossip, &err), -ENOENT);
     assert_contains(err.text, "gossip: keyring file '");
     assert_contains(err.text, "create it, mode 0600");
-    config->keyring_file = keys_file("a", "no key", NULL);
+    config->keyring_file = keys_file("a", "no key", nullptr);
     assert_int_equal(rf_gossip_start(config, &gossip, &err), -EINVAL);
     assert_contains(err.text, "line 1: entry 1: key of 6 characters that is not base64");
 }
@@ -435,15 +436,15 @@ static void *leave_soon(void *context)
 
 SCENARIO(who_asks_is_told_when_the_node_leaves_meanwhile)
 {
-    keys_file("a", KEY_A, NULL);
-    keys_file("b", KEY_A, NULL);
-    struct node a = file_node("a", NULL, NULL);
-    struct node b = file_node("b", NULL, a.address);
+    keys_file("a", KEY_A, nullptr);
+    keys_file("b", KEY_A, nullptr);
+    struct node a = file_node("a", nullptr, nullptr);
+    struct node b = file_node("b", nullptr, a.address);
     assert_soon(node_members_count(&a) == 2);
     node_kill(&b);
     const struct rf_gossip_keys_request request = {.op = RF_GOSSIP_KEYS_LIST, .timeout_ms = 60000};
-    struct rf_gossip_keys_report *report = NULL;
-    struct rf_error err = {0};
+    struct rf_gossip_keys_report *report = nullptr;
+    struct rf_error err = {};
     thread_start(leave_soon, a.gossip);
     assert_int_equal(rf_gossip_keys_query(a.gossip, &request, &report, &err), -ESHUTDOWN);
     assert_contains(err.text, "the node left before all nodes had responded");
@@ -460,22 +461,22 @@ static atomic_int lists_refused;
 static void *ask_list(void *context)
 {
     const struct rf_gossip_keys_request request = {.op = RF_GOSSIP_KEYS_LIST, .timeout_ms = 2500};
-    struct rf_gossip_keys_report *report = NULL;
-    int code = rf_gossip_keys_query(context, &request, &report, NULL);
+    struct rf_gossip_keys_report *report = nullptr;
+    int code = rf_gossip_keys_query(context, &request, &report, nullptr);
     bool is_right = code == 0 && report->nodes_count == 2 && report->answers_count == 1;
     rf_gossip_keys_report_free(report);
     atomic_fetch_add(&lists_done, is_right);
     atomic_fetch_add(&lists_refused, code == RF_ELIMIT);
-    return NULL;
+    return nullptr;
 }
 
 SCENARIO(many_may_ask_at_once_and_others_are_served_meanwhile)
 {
     enum { ASKERS = 7 };
-    keys_file("a", KEY_A, NULL);
-    keys_file("b", KEY_A, NULL);
-    struct node a = file_node("a", NULL, NULL);
-    struct node b = file_node("b", NULL, a.address);
+    keys_file("a", KEY_A, nullptr);
+    keys_file("b", KEY_A, nullptr);
+    struct node a = file_node("a", nullptr, nullptr);
+    struct node b = file_node("b", nullptr, a.address);
     assert_soon(node_members_count(&a) == 2);
     node_kill(&b); /* so that all wait for their time-out */
     atomic_store(&lists_done, 0);
@@ -510,12 +511,12 @@ static void *make_load(void *context)
         memset(value, 'a' + (int)(i % 26), sizeof(value) - 1);
         value[sizeof(value) - 1] = '\0';
         const struct rf_gossip_tag tags[] = {{"load", value}};
-        if (rf_gossip_set_tags(load.nodes[i % load.nodes_count].gossip, tags, 1, NULL) == 0) {
+        if (rf_gossip_set_tags(load.nodes[i % load.nodes_count].gossip, tags, 1, nullptr) == 0) {
             atomic_fetch_add(&load.updates, 1);
         }
         sleep_ms(5);
     }
-    return NULL;
+    return nullptr;
 }
 
 static void load_start(const struct node *nodes, size_t nodes_count)
@@ -524,7 +525,7 @@ static void load_start(const struct node *nodes, size_t nodes_count)
     memcpy(load.nodes, nodes, nodes_count * sizeof(nodes[0]));
     load.nodes_count = nodes_count;
     atomic_store(&load.updates, 0);
-    thread_start(make_load, NULL);
+    thread_start(make_load, nullptr);
 }
 
 SCENARIO(keys_change_under_load_without_a_member_lost)
@@ -537,8 +538,8 @@ SCENARIO(keys_change_under_load_without_a_member_lost)
     memset(label, 'l', RF_GOSSIP_LABEL_SIZE_MAX); /* the smallest packet budget */
     label[RF_GOSSIP_LABEL_SIZE_MAX] = '\0';
     for (int i = 0; i < NODES; i++) {
-        keys_file(names[i], keys[0], NULL);
-        nodes[i] = file_node(names[i], label, i == 0 ? NULL : nodes[0].address);
+        keys_file(names[i], keys[0], nullptr);
+        nodes[i] = file_node(names[i], label, i == 0 ? nullptr : nodes[0].address);
     }
     for (int i = 0; i < NODES; i++) {
         assert_eventually(node_members_count(&nodes[i]) == NODES);
@@ -551,7 +552,7 @@ SCENARIO(keys_change_under_load_without_a_member_lost)
         assert_done(node, RF_GOSSIP_KEYS_REMOVE, keys[i % 3], NODES);
         char address[64];
         snprintf(address, sizeof(address), "%s", nodes[0].address);
-        keys_file("visitor", keys[(i + 1) % 3], NULL);
+        keys_file("visitor", keys[(i + 1) % 3], nullptr);
         struct node visitor = file_node("visitor", label, address);
         assert_eventually(node_members_count(&visitor) == NODES + 1);
         node_leave(&visitor);
@@ -570,7 +571,7 @@ SCENARIO(keys_change_under_load_without_a_member_lost)
         assert_int_equal(log_count(names[i], "node_failed"),
                          log_count(names[i], "node_failed name='visitor'"));
         assert_int_equal(node_status(&nodes[i]).alive_count, NODES);
-        assert_true(file_has(names[i], keys[ROTATIONS % 3], NULL));
+        assert_true(file_has(names[i], keys[ROTATIONS % 3], nullptr));
     }
     for (int i = 0; i < NODES; i++) {
         node_kill(&nodes[i]);
@@ -587,7 +588,7 @@ static struct agent file_agent(const char *name, const char *seed)
     snprintf(file, sizeof(file), "%s.keys", name);
     snprintf(keyring, sizeof(keyring), "-keyring-file=%s", fixture_path(file));
     snprintf(join, sizeof(join), "-join=%s", seed);
-    return agent_start(name, seed == NULL ? ARGUMENTS(keyring) : ARGUMENTS(keyring, join));
+    return agent_start(name, seed == nullptr ? ARGUMENTS(keyring) : ARGUMENTS(keyring, join));
 }
 
 /* `serf keys OPTION` on the agent; returns its exit status, and *ret_output, to be freed. */
@@ -601,7 +602,7 @@ static int agent_keys(const struct agent *agent, const char *option, char **ret_
 /* As ask_all, until every node has done it. Returns the output, to be freed. */
 static char *agent_keys_of_all(const struct agent *agent, const char *option)
 {
-    char *output = NULL;
+    char *output = nullptr;
     int status = agent_keys(agent, option, &output);
     for (int i = 0; i < 10 && status != 0; i++) {
         free(output);
@@ -628,12 +629,12 @@ static void mixed_start(struct mixed *mixed)
     static const char *const agents[] = {"agent-1", "agent-2", "agent-3"};
     static const char *const nodes[] = {"node-1", "node-2"};
     for (int i = 0; i < 3; i++) {
-        keys_file(agents[i], KEY_A, NULL);
-        mixed->agents[i] = file_agent(agents[i], i == 0 ? NULL : mixed->agents[0].address);
+        keys_file(agents[i], KEY_A, nullptr);
+        mixed->agents[i] = file_agent(agents[i], i == 0 ? nullptr : mixed->agents[0].address);
     }
     for (int i = 0; i < 2; i++) {
-        keys_file(nodes[i], KEY_A, NULL);
-        mixed->nodes[i] = file_node(nodes[i], NULL, mixed->agents[i + 1].address);
+        keys_file(nodes[i], KEY_A, nullptr);
+        mixed->nodes[i] = file_node(nodes[i], nullptr, mixed->agents[i + 1].address);
     }
     for (int i = 0; i < 2; i++) {
         assert_eventually(node_members_count(&mixed->nodes[i]) == 5);
@@ -676,13 +677,13 @@ SCENARIO(an_agents_key_commands_act_on_our_nodes)
     mixed_all_have(&mixed, KEY_B, KEY_A);
     sleep_ms(3000); /* probes, all with the new key */
     assert_agent_keys(&mixed.agents[2], "-remove=" KEY_A);
-    mixed_all_have(&mixed, KEY_B, NULL);
+    mixed_all_have(&mixed, KEY_B, nullptr);
     char *output = agent_keys_of_all(&mixed.agents[0], "-list");
     assert_contains(output, KEY_B "  [5/5]");
     assert_null(strstr(output, KEY_A));
     free(output);
     sleep_ms(3000);
-    mixed_all_have(&mixed, KEY_B, NULL);
+    mixed_all_have(&mixed, KEY_B, nullptr);
     mixed_end(&mixed);
 }
 
@@ -697,9 +698,9 @@ SCENARIO(our_key_requests_act_on_agents)
     mixed_all_have(&mixed, KEY_B, KEY_A);
     sleep_ms(3000); /* likewise */
     assert_done(&mixed.nodes[0], RF_GOSSIP_KEYS_REMOVE, KEY_A, 5);
-    assert_keys(&mixed.nodes[0], KEY_B, NULL, 5);
+    assert_keys(&mixed.nodes[0], KEY_B, nullptr, 5);
     sleep_ms(3000);
-    mixed_all_have(&mixed, KEY_B, NULL);
+    mixed_all_have(&mixed, KEY_B, nullptr);
     mixed_end(&mixed);
 }
 
@@ -722,8 +723,8 @@ SCENARIO(keys_change_under_load_among_agents_without_a_member_lost)
     }
     (void)threads_join();
     assert_true(atomic_load(&load.updates) >= 50);
-    assert_keys(&mixed.nodes[0], keys[ROTATIONS % 3], NULL, 5);
-    mixed_all_have(&mixed, keys[ROTATIONS % 3], NULL);
+    assert_keys(&mixed.nodes[0], keys[ROTATIONS % 3], nullptr, 5);
+    mixed_all_have(&mixed, keys[ROTATIONS % 3], nullptr);
     mixed_end(&mixed);
 }
 
@@ -731,8 +732,8 @@ SCENARIO(keys_change_under_load_among_agents_without_a_member_lost)
  * Returns the output, to be freed. */
 static char *agent_keys_refused(const struct agent *agent, const char *option)
 {
-    char *output = NULL;
-    for (int i = 0; i < 10 && (output == NULL || strstr(output, "5/5") == NULL); i++) {
+    char *output = nullptr;
+    for (int i = 0; i < 10 && (output == nullptr || strstr(output, "5/5") == nullptr); i++) {
         free(output);
         assert_int_equal(agent_keys(agent, option, &output), 1);
     }
@@ -750,8 +751,8 @@ SCENARIO(failures_are_told_to_the_other_side_in_both_directions)
     assert_contains(output, "node-1");
     free(output);
     free(agent_keys_refused(&mixed.agents[0], "-use=" KEY_UNKNOWN));
-    struct rf_gossip_keys_report *report = NULL;
-    for (int i = 0; i < 10 && (report == NULL || report->answers_count < 5); i++) {
+    struct rf_gossip_keys_report *report = nullptr;
+    for (int i = 0; i < 10 && (report == nullptr || report->answers_count < 5); i++) {
         rf_gossip_keys_report_free(report);
         report = ask(&mixed.nodes[0], RF_GOSSIP_KEYS_REMOVE, KEY_A);
     }
@@ -759,16 +760,16 @@ SCENARIO(failures_are_told_to_the_other_side_in_both_directions)
     assert_int_equal(report->errors_count, 5);
     assert_contains(node_in(report, "agent-2")->message, "primary key");
     rf_gossip_keys_report_free(report);
-    assert_keys(&mixed.nodes[0], KEY_A, NULL, 5);
+    assert_keys(&mixed.nodes[0], KEY_A, nullptr, 5);
     mixed_end(&mixed);
 }
 
 SCENARIO(files_are_interchangeable_with_serfs)
 {
-    keys_file("agent", KEY_A, NULL);
-    keys_file("node", KEY_A, NULL);
-    struct agent agent = file_agent("agent", NULL);
-    struct node node = file_node("node", NULL, agent.address);
+    keys_file("agent", KEY_A, nullptr);
+    keys_file("node", KEY_A, nullptr);
+    struct agent agent = file_agent("agent", nullptr);
+    struct node node = file_node("node", nullptr, agent.address);
     assert_soon(node_members_count(&node) == 2);
     assert_soon(agent_members_count(&agent, "alive") == 2);
     assert_agent_keys(&agent, "-install=" KEY_B);
@@ -780,8 +781,8 @@ SCENARIO(files_are_interchangeable_with_serfs)
     assert_int_equal(rename(fixture_path("agent.keys"), other), 0);
     assert_int_equal(rename(fixture_path("node.keys"), fixture_path("agent.keys")), 0);
     assert_int_equal(rename(other, fixture_path("node.keys")), 0);
-    agent = file_agent("agent", NULL);
-    node = file_node("node", NULL, agent.address);
+    agent = file_agent("agent", nullptr);
+    node = file_node("node", nullptr, agent.address);
     assert_soon(node_status(&node).alive_count == 2);
     assert_keys(&node, KEY_A, KEY_B, 2);
     node_kill(&node);
@@ -812,7 +813,7 @@ int main(int argc, char **argv)
     };
     if (argc > 1 && strcmp(argv[1], "serf") == 0) {
         fixture_need_serf();
-        return cmocka_run_group_tests(serf, NULL, NULL);
+        return cmocka_run_group_tests(serf, nullptr, nullptr);
     }
-    return cmocka_run_group_tests(own, NULL, NULL);
+    return cmocka_run_group_tests(own, nullptr, nullptr);
 }

@@ -39,7 +39,7 @@ static struct node node_at(const char *name, const char *seed)
     struct rf_gossip_config *config = node_config(name);
     config->profile = RF_GOSSIP_LAN;
     config->seeds = &seed;
-    config->seeds_count = seed == NULL ? 0 : 1;
+    config->seeds_count = seed == nullptr ? 0 : 1;
     return node_start(config);
 }
 
@@ -47,8 +47,8 @@ static struct node node_at(const char *name, const char *seed)
 
 static enum rf_member_state force_leave(const struct node *node, const char *name)
 {
-    struct rf_gossip_force_leave_result removed = {0};
-    struct rf_error err = {0};
+    struct rf_gossip_force_leave_result removed = {};
+    struct rf_error err = {};
     if (rf_gossip_force_leave(node->gossip, name, false, &removed, &err) < 0) {
         fail_msg("%s", err.text);
     }
@@ -59,7 +59,7 @@ static enum rf_member_state force_leave(const struct node *node, const char *nam
 static void force_leave_and_prune(const struct node *node, const char *name)
 {
     struct rf_gossip_force_leave_result removed = {.is_known = true};
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (rf_gossip_force_leave(node->gossip, name, true, &removed, &err) < 0) {
         fail_msg("%s", err.text);
     }
@@ -68,7 +68,7 @@ static void force_leave_and_prune(const struct node *node, const char *name)
 
 SCENARIO(an_agent_that_failed_and_is_removed_here_has_left_everywhere)
 {
-    struct node node = node_at("node", NULL);
+    struct node node = node_at("node", nullptr);
     struct agent witness = agent_at("witness", node.address);
     struct agent agent = agent_at("agent", node.address);
     assert_soon(agent_sees(&witness, "agent", "alive"));
@@ -83,17 +83,17 @@ SCENARIO(an_agent_that_failed_and_is_removed_here_has_left_everywhere)
         free(agent_run(&witness, ARGUMENTS("join", node.address)));
     }
     force_leave_and_prune(&node, "agent");
-    assert_soon(!agent_sees(&witness, "agent", NULL));
+    assert_soon(!agent_sees(&witness, "agent", nullptr));
     free(agent_run(&witness, ARGUMENTS("join", node.address)));
     sleep_ms(1000);
-    assert_false(agent_sees(&witness, "agent", NULL)); /* nobody brings it back */
+    assert_false(agent_sees(&witness, "agent", nullptr)); /* nobody brings it back */
     assert_int_equal(node_members_count(&node), 2);
     node_kill(&node);
 }
 
 SCENARIO(a_failed_agent_that_is_pruned_here_is_gone_everywhere_in_one_step)
 {
-    struct node node = node_at("node", NULL);
+    struct node node = node_at("node", nullptr);
     struct agent witness = agent_at("witness", node.address);
     struct agent agent = agent_at("agent", node.address);
     assert_soon(agent_sees(&witness, "agent", "alive"));
@@ -101,7 +101,7 @@ SCENARIO(a_failed_agent_that_is_pruned_here_is_gone_everywhere_in_one_step)
     assert_within_ms(FAILURE_MS, agent_sees(&witness, "agent", "failed"));
     assert_soon(node_sees(&node, "agent", RF_MEMBER_FAILED));
     force_leave_and_prune(&node, "agent");
-    assert_soon(!agent_sees(&witness, "agent", NULL));
+    assert_soon(!agent_sees(&witness, "agent", nullptr));
     agent_restart(&agent, ARGUMENTS("-join", witness.address));
     assert_soon(agent_sees(&witness, "agent", "alive")); /* and may come back */
     assert_soon(node_sees(&node, "agent", RF_MEMBER_ALIVE));
@@ -110,7 +110,7 @@ SCENARIO(a_failed_agent_that_is_pruned_here_is_gone_everywhere_in_one_step)
 
 SCENARIO(our_node_that_failed_is_forced_out_and_pruned_by_an_agent)
 {
-    struct node node = node_at("node", NULL);
+    struct node node = node_at("node", nullptr);
     struct node gone = node_at("gone", node.address);
     struct agent agent = agent_at("agent", node.address);
     assert_soon(agent_sees(&agent, "gone", "alive"));
@@ -126,7 +126,7 @@ SCENARIO(our_node_that_failed_is_forced_out_and_pruned_by_an_agent)
 
 SCENARIO(who_lives_refutes_that_it_has_left)
 {
-    struct node node = node_at("node", NULL);
+    struct node node = node_at("node", nullptr);
     struct agent agent = agent_at("agent", node.address);
     struct agent witness = agent_at("witness", node.address);
     assert_soon(agent_sees(&witness, "agent", "alive"));
@@ -144,11 +144,11 @@ SCENARIO(who_lives_refutes_that_it_has_left)
 
 SCENARIO(a_rejected_force_leave_is_said)
 {
-    struct node node = node_at("node", NULL);
+    struct node node = node_at("node", nullptr);
     struct agent agent = agent_at("agent", node.address);
     assert_soon(node_sees(&node, "agent", RF_MEMBER_ALIVE));
     struct rf_gossip_force_leave_result removed;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     assert_int_equal(rf_gossip_force_leave(node.gossip, "nobody", false, &removed, &err),
                      RF_ENOTFOUND);
     assert_string_equal(err.text, "no member 'nobody'");
@@ -171,12 +171,12 @@ SCENARIO(a_rejected_force_leave_is_said)
 static bool agent_tells_rtt(const struct agent *agent, const char *a, const char *b)
 {
     char rpc[96];
-    char *output = NULL;
+    char *output = nullptr;
     snprintf(rpc, sizeof(rpc), "-rpc-addr=%s", agent->rpc);
     int status = run(10000, &output, ARGUMENTS("serf", "rtt", rpc, a, b));
     double ms = -1;
-    const char *number = status == 0 ? strstr(output, "rtt: ") : NULL;
-    bool is_told = number != NULL && sscanf(number, "rtt: %lf ms", &ms) == 1;
+    const char *number = status == 0 ? strstr(output, "rtt: ") : nullptr;
+    bool is_told = number != nullptr && sscanf(number, "rtt: %lf ms", &ms) == 1;
     if (is_told && !(ms > 0 && ms < 1000)) {
         fail_msg("%s", output);
     }
@@ -194,7 +194,7 @@ static struct rf_swim_stats swim_stats(const struct node *node)
 /* Agents send coordinates in their acks, and our node sends none. */
 SCENARIO(agents_with_coordinates_accept_our_acks_and_we_accept_theirs)
 {
-    struct node node = node_at("node", NULL);
+    struct node node = node_at("node", nullptr);
     struct agent one = agent_at("one", node.address);
     struct agent two = agent_at("two", node.address);
     assert_eventually(agent_tells_rtt(&one, "one", "two"));
@@ -212,7 +212,7 @@ SCENARIO(agents_with_coordinates_accept_our_acks_and_we_accept_theirs)
 
 SCENARIO(an_agent_that_takes_our_nodes_name_gives_up)
 {
-    struct node node = node_at("node", NULL);
+    struct node node = node_at("node", nullptr);
     struct node owner = node_at("owner", node.address);
     struct agent agent = agent_at("agent", node.address);
     assert_soon(agent_sees(&agent, "owner", "alive"));
@@ -246,7 +246,7 @@ SCENARIO(an_agent_and_nobody_else_with_our_nodes_name_gives_up)
 
 SCENARIO(of_two_nodes_of_ours_with_one_name_the_newcomer_gives_up)
 {
-    struct node node = node_at("node", NULL);
+    struct node node = node_at("node", nullptr);
     struct node owner = node_at("owner", node.address);
     struct agent agent = agent_at("agent", node.address);
     assert_soon(agent_sees(&agent, "owner", "alive"));
@@ -264,14 +264,14 @@ SCENARIO(of_two_nodes_of_ours_with_one_name_the_newcomer_gives_up)
 
 static struct rf_serf_stats stats_of(const struct node *node)
 {
-    struct rf_serf_stats stats = {0};
+    struct rf_serf_stats stats = {};
     assert_int_equal(rf_gossip_get_serf_stats(node->gossip, &stats), 0);
     return stats;
 }
 
 SCENARIO(answers_are_relayed_by_agents_through_us_and_by_us_through_agents)
 {
-    struct node node = node_at("node", NULL);
+    struct node node = node_at("node", nullptr);
     struct node other = node_at("other", node.address);
     struct agent one = agent_at("one", node.address);
     struct agent two = agent_at("two", node.address);
@@ -306,10 +306,10 @@ static void assert_regfast(const char *admin, int status, const char *text,
 {
     const char *all[FIXTURE_ARGUMENTS_MAX] = {regfast_program, "-admin", admin};
     size_t count = 3;
-    for (; *arguments != NULL; arguments++) {
+    for (; *arguments != nullptr; arguments++) {
         all[count++] = *arguments;
     }
-    char *output = NULL;
+    char *output = nullptr;
     int got = run(30000, &output, all);
     if (got != status) {
         fail_msg("regfast %s: exit status %d, wanted %d: %s", all[3], got, status, output);
@@ -347,7 +347,7 @@ SCENARIO(regfast_removes_through_the_admin_socket)
     assert_soon(agent_sees(&witness, "agent", "left"));
     assert_regfast(admin, 0, "{\"name\":\"agent\",\"state\":\"removed\"}",
                    ARGUMENTS("force-leave", "agent", "--prune", "--json"));
-    assert_soon(!agent_sees(&witness, "agent", NULL));
+    assert_soon(!agent_sees(&witness, "agent", nullptr));
     process_signal(registry, 15);
     assert_int_equal(process_wait(registry, 20000), 0);
     assert_int_not_equal(access(admin, F_OK), 0);
@@ -377,6 +377,6 @@ int main(int argc, char **argv)
     }
     registry_program = argv[2];
     regfast_program = argv[3];
-    return strcmp(argv[1], "forget") == 0 ? cmocka_run_group_tests(forgetting, NULL, NULL)
-                                          : cmocka_run_group_tests(rest, NULL, NULL);
+    return strcmp(argv[1], "forget") == 0 ? cmocka_run_group_tests(forgetting, nullptr, nullptr)
+                                          : cmocka_run_group_tests(rest, nullptr, nullptr);
 }

@@ -61,7 +61,7 @@ static struct regfast_register_options options_for(const char *registries)
 
 static struct regfast_registration *registered(const struct regfast_register_options *options)
 {
-    struct regfast_registration *registration = NULL;
+    struct regfast_registration *registration = nullptr;
     char error[REGFAST_ERROR_SIZE];
     if (regfast_register(options, &registration, error, sizeof(error)) < 0) {
         fail_msg("%s", error);
@@ -71,13 +71,13 @@ static struct regfast_registration *registered(const struct regfast_register_opt
 
 SCENARIO(a_registered_service_is_a_member_with_its_tags_until_it_leaves)
 {
-    struct node registry = node_start_at("registry", NULL);
+    struct node registry = node_start_at("registry", nullptr);
     struct regfast_register_options options = options_for(registry.address);
     options.weight = 17;
     options.placement = "crc32";
     options.hash_key = "cache1:80";
     struct regfast_registration *registration = registered(&options);
-    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, nullptr, 0), 0);
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
     assert_true(node_sees_tag(&registry, "web-1", "group", "web"));
     assert_true(node_sees_tag(&registry, "web-1", "addr", "10.0.0.1:80"));
@@ -85,21 +85,21 @@ SCENARIO(a_registered_service_is_a_member_with_its_tags_until_it_leaves)
     assert_true(node_sees_tag(&registry, "web-1", "weight", "17"));
     assert_true(node_sees_tag(&registry, "web-1", "placement", "crc32"));
     assert_true(node_sees_tag(&registry, "web-1", "hash-key", "cache1:80"));
-    assert_int_equal(regfast_leave(registration, 15000, NULL, 0), 0);
+    assert_int_equal(regfast_leave(registration, 15000, nullptr, 0), 0);
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_LEFT));
-    assert_int_equal(regfast_leave(registration, 0, NULL, 0), 0);
-    assert_int_equal(regfast_registration_wait(registration, 0, NULL, 0), -ESHUTDOWN);
+    assert_int_equal(regfast_leave(registration, 0, nullptr, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, 0, nullptr, 0), -ESHUTDOWN);
     regfast_registration_free(registration);
     node_kill(&registry);
 }
 
 SCENARIO(a_member_without_a_weight_omits_replicas)
 {
-    struct node registry = node_start_at("registry", NULL);
+    struct node registry = node_start_at("registry", nullptr);
     struct regfast_register_options options = options_for(registry.address);
     struct regfast_registration *registration = registered(&options);
     assert_soon(node_sees_tag(&registry, "web-1", "group", "web"));
-    assert_true(node_sees_tag(&registry, "web-1", "replicas", NULL));
+    assert_true(node_sees_tag(&registry, "web-1", "replicas", nullptr));
     regfast_registration_free(registration);
     node_kill(&registry);
 }
@@ -113,13 +113,13 @@ SCENARIO(a_registration_outlives_registries_that_are_down)
     struct regfast_register_options options = options_for(registries);
     struct regfast_registration *registration = registered(&options);
     char error[REGFAST_ERROR_SIZE];
-    assert_int_equal(regfast_registration_wait(registration, 0, NULL, 0), -ETIMEDOUT);
+    assert_int_equal(regfast_registration_wait(registration, 0, nullptr, 0), -ETIMEDOUT);
     assert_soon(regfast_registration_wait(registration, 0, error, sizeof(error)) == -ETIMEDOUT &&
-                strstr(error, address) != NULL);
+                strstr(error, address) != nullptr);
     struct rf_gossip_config *config = node_config("registry");
     config->bind = address;
     struct node registry = node_start(config);
-    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, nullptr, 0), 0);
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
     regfast_registration_free(registration);
     node_kill(&registry);
@@ -131,13 +131,13 @@ SCENARIO(a_weight_that_changes_is_told_to_all_and_to_those_that_come_later)
     snprintf(registries, sizeof(registries), "%s:%u", fixture_host(), fixture_port());
     struct regfast_register_options options = options_for(registries);
     struct regfast_registration *registration = registered(&options);
-    assert_int_equal(regfast_set_weight(registration, 5, NULL, 0), 0); /* nobody is there yet */
+    assert_int_equal(regfast_set_weight(registration, 5, nullptr, 0), 0); /* nobody is there yet */
     struct rf_gossip_config *config = node_config("registry");
     config->bind = registries;
     struct node registry = node_start(config);
-    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, nullptr, 0), 0);
     assert_soon(node_sees_tag(&registry, "web-1", "replicas", "5"));
-    assert_int_equal(regfast_set_weight(registration, 65535, NULL, 0), 0);
+    assert_int_equal(regfast_set_weight(registration, 65535, nullptr, 0), 0);
     assert_soon(node_sees_tag(&registry, "web-1", "replicas", "65535"));
     assert_true(node_sees_tag(&registry, "web-1", "group", "web"));
     assert_true(node_sees_tag(&registry, "web-1", "addr", "10.0.0.1:80"));
@@ -149,25 +149,25 @@ SCENARIO(a_weight_that_changes_is_told_to_all_and_to_those_that_come_later)
     char error[REGFAST_ERROR_SIZE];
     assert_int_equal(regfast_set_weight(registration, 65536, error, sizeof(error)), -EINVAL);
     assert_string_equal(error, "weight 65536, allowed 0..65535");
-    assert_int_equal(regfast_set_weight(NULL, 1, error, sizeof(error)), -EINVAL);
+    assert_int_equal(regfast_set_weight(nullptr, 1, error, sizeof(error)), -EINVAL);
     assert_string_equal(error, "the registration is NULL");
-    (void)regfast_leave(registration, 15000, NULL, 0);
-    assert_int_equal(regfast_set_weight(registration, 1, NULL, 0), -ESHUTDOWN);
+    (void)regfast_leave(registration, 15000, nullptr, 0);
+    assert_int_equal(regfast_set_weight(registration, 1, nullptr, 0), -ESHUTDOWN);
     regfast_registration_free(registration);
 }
 
 SCENARIO(who_has_no_weight_for_a_while_can_take_it_back)
 {
-    struct node registry = node_start_at("registry", NULL);
+    struct node registry = node_start_at("registry", nullptr);
     struct regfast_register_options options = options_for(registry.address);
     struct regfast_registration *registration = registered(&options);
-    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
-    assert_int_equal(regfast_set_weight(registration, 0, NULL, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, nullptr, 0), 0);
+    assert_int_equal(regfast_set_weight(registration, 0, nullptr, 0), 0);
     assert_soon(node_sees_tag(&registry, "web-1", "replicas", "0"));
     assert_true(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
-    assert_int_equal(regfast_set_weight(registration, 500, NULL, 0), 0);
+    assert_int_equal(regfast_set_weight(registration, 500, nullptr, 0), 0);
     assert_soon(node_sees_tag(&registry, "web-1", "replicas", "500"));
-    assert_int_equal(regfast_leave(registration, 15000, NULL, 0), 0);
+    assert_int_equal(regfast_leave(registration, 15000, nullptr, 0), 0);
     regfast_registration_free(registration);
     node_kill(&registry);
 }
@@ -179,39 +179,40 @@ SCENARIO(who_has_never_joined_has_left_at_once)
     snprintf(registries, sizeof(registries), "%s:%u", fixture_host(), fixture_port());
     struct regfast_register_options options = options_for(registries);
     struct regfast_registration *registration = registered(&options);
-    assert_int_equal(regfast_leave(registration, 0, NULL, 0), 0);
-    assert_int_equal(regfast_registration_wait(registration, 0, NULL, 0), -ESHUTDOWN);
+    assert_int_equal(regfast_leave(registration, 0, nullptr, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, 0, nullptr, 0), -ESHUTDOWN);
     regfast_registration_free(registration);
 }
 
 SCENARIO(who_drains_has_no_weight_for_a_while_and_then_leaves)
 {
-    struct node registry = node_start_at("registry", NULL);
+    struct node registry = node_start_at("registry", nullptr);
     struct regfast_register_options options = options_for(registry.address);
     struct regfast_registration *registration = registered(&options);
-    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, nullptr, 0), 0);
     assert_soon(node_sees_tag(&registry, "web-1", "group", "web"));
-    assert_true(node_sees_tag(&registry, "web-1", "replicas", NULL));
+    assert_true(node_sees_tag(&registry, "web-1", "replicas", nullptr));
     const uint64_t begin_ms = now_ms();
-    assert_int_equal(regfast_drain_and_leave(registration, 1000, 15000, NULL, 0), 0);
+    assert_int_equal(regfast_drain_and_leave(registration, 1000, 15000, nullptr, 0), 0);
     assert_true(now_ms() >= begin_ms + 1000);
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_LEFT));
     assert_true(node_sees_tag(&registry, "web-1", "replicas", "0"));
     assert_true(node_sees_tag(&registry, "web-1", "group", "web"));
     assert_int_equal(log_count("registry", "node_failed"), 0);
-    assert_int_equal(regfast_drain_and_leave(registration, 1000, 0, NULL, 0), 0); /* it has left */
+    assert_int_equal(regfast_drain_and_leave(registration, 1000, 0, nullptr, 0),
+                     0); /* it has left */
     regfast_registration_free(registration);
     node_kill(&registry);
 }
 
 SCENARIO(an_addr_without_a_host_gets_the_machines_address)
 {
-    struct node registry = node_start_at("registry", NULL);
+    struct node registry = node_start_at("registry", nullptr);
     struct regfast_register_options options = options_for(registry.address);
     options.addr = ":8080";
     struct regfast_registration *registration = registered(&options);
     struct rf_address expected;
-    (void)rf_own_address(NULL, true, &expected);
+    (void)rf_own_address(nullptr, true, &expected);
     expected.port = 8080;
     char text[RF_ADDRESS_TEXT_SIZE];
     rf_address_format(&expected, text);
@@ -243,9 +244,9 @@ SCENARIO(a_service_with_key_and_label_is_a_member_of_a_sealed_cluster)
     gossip_options.encrypt = KEY;
     gossip_options.label = "blue";
     struct regfast_registration *registration = registered(&options);
-    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, nullptr, 0), 0);
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
-    assert_int_equal(regfast_leave(registration, 15000, NULL, 0), 0);
+    assert_int_equal(regfast_leave(registration, 15000, nullptr, 0), 0);
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_LEFT));
     regfast_registration_free(registration);
     node_kill(&registry);
@@ -257,9 +258,9 @@ static void assert_kept_out(const struct node *registry,
 {
     struct regfast_registration *registration = registered(options);
     char error[REGFAST_ERROR_SIZE] = "";
-    assert_int_equal(regfast_registration_wait(registration, 0, NULL, 0), -ETIMEDOUT);
+    assert_int_equal(regfast_registration_wait(registration, 0, nullptr, 0), -ETIMEDOUT);
     assert_soon(regfast_registration_wait(registration, 0, error, sizeof(error)) < 0 &&
-                strstr(error, why) != NULL);
+                strstr(error, why) != nullptr);
     assert_contains(error, registry->address);
     assert_int_equal(node_members_count(registry), 1);
     regfast_registration_free(registration);
@@ -273,17 +274,17 @@ SCENARIO(a_service_with_another_key_or_label_is_kept_out_and_told_why)
     gossip_options.encrypt = OTHER_KEY;
     assert_kept_out(&registry, &options,
                     "the peer encrypts with another key: give both the cluster's key");
-    gossip_options.encrypt = NULL;
+    gossip_options.encrypt = nullptr;
     assert_kept_out(&registry, &options,
                     "the peer encrypts, and this node has no key: give it the cluster's key");
     gossip_options.encrypt = KEY;
     gossip_options.label = "red";
     assert_kept_out(&registry, &options, "without a reply: check that the labels match");
-    gossip_options.label = NULL;
+    gossip_options.label = nullptr;
     assert_kept_out(&registry, &options, "without a reply: check that the labels match");
     node_kill(&registry);
 
-    struct node plain = node_start_at("plain", NULL);
+    struct node plain = node_start_at("plain", nullptr);
     options = options_for(plain.address);
     gossip_options.encrypt = KEY;
     assert_kept_out(
@@ -295,7 +296,7 @@ SCENARIO(a_service_with_another_key_or_label_is_kept_out_and_told_why)
 static void assert_refused(const struct regfast_register_options *options, int code,
                            const char *text)
 {
-    struct regfast_registration *registration = NULL;
+    struct regfast_registration *registration = nullptr;
     char error[REGFAST_ERROR_SIZE] = "";
     assert_int_equal(regfast_register(options, &registration, error, sizeof(error)), code);
     assert_null(registration);
@@ -306,22 +307,22 @@ SCENARIO(wrong_options_are_refused_by_name)
 {
     struct regfast_register_options good = options_for("127.0.0.1:7370");
     struct regfast_register_options options;
-    assert_refused(NULL, -EINVAL, "options are NULL");
+    assert_refused(nullptr, -EINVAL, "options are NULL");
     options = good;
     options.size = 8;
     assert_refused(&options, -EINVAL, "options of size 8");
     options = good;
-    options.id = NULL;
+    options.id = nullptr;
     assert_refused(&options, -EINVAL, "no id: it is required");
     options.id = "no\ttab";
     assert_refused(&options, -EINVAL, "id: node name 'no\\x09tab'");
     options = good;
-    options.group = NULL;
+    options.group = nullptr;
     assert_refused(&options, -EINVAL, "no group");
     options.group = "";
     assert_refused(&options, -EINVAL, "group");
     options = good;
-    options.addr = NULL;
+    options.addr = nullptr;
     assert_refused(&options, -EINVAL, "addr");
     options.addr = "10.0.0.1";
     assert_refused(&options, -EINVAL, "addr: address '10.0.0.1': no port");
@@ -331,11 +332,11 @@ SCENARIO(wrong_options_are_refused_by_name)
     options.weight = 0;
     options.hash_key = "";
     assert_refused(&options, -EINVAL, "hash_key of 0 bytes, allowed 1..255");
-    options.hash_key = NULL;
+    options.hash_key = nullptr;
     options.placement = "ngnix";
     assert_refused(&options, -EINVAL, "placement 'ngnix'");
     options = good;
-    options.registries = NULL;
+    options.registries = nullptr;
     assert_refused(&options, -EINVAL, "registries: expected HOST:PORT");
     options.registries = ",";
     assert_refused(&options, -EINVAL, "registries: expected HOST:PORT,...: the list ',' is empty");
@@ -352,15 +353,15 @@ SCENARIO(wrong_options_are_refused_by_name)
     gossip_options.keyring_file = fixture_path("keys");
     assert_refused(&options, -EINVAL,
                    "both a key and a keyring file are set: use only one of them");
-    gossip_options.encrypt = NULL;
+    gossip_options.encrypt = nullptr;
     assert_refused(&options, -ENOENT, "create it, mode 0600");
-    gossip_options.keyring_file = NULL;
+    gossip_options.keyring_file = nullptr;
     char label[257];
     memset(label, 'l', 256);
     label[256] = '\0';
     gossip_options.label = label;
     assert_refused(&options, -EINVAL, "label of 256 bytes, allowed 0..255");
-    struct regfast_lease_options lease = {0};
+    struct regfast_lease_options lease = {};
     options.lease = &lease;
     assert_refused(&options, -EINVAL, "lease options of size 0");
     lease.size = sizeof(lease);
@@ -369,16 +370,16 @@ SCENARIO(wrong_options_are_refused_by_name)
     assert_refused(&options, -EINVAL, "gossip options of size 8");
     options = options_for("127.0.0.1:7370");
     gossip_options.bind = "nonsense";
-    assert_int_equal(regfast_register(&options, NULL, NULL, 0), -EINVAL);
+    assert_int_equal(regfast_register(&options, nullptr, nullptr, 0), -EINVAL);
 }
 
 SCENARIO(no_registration_is_refused)
 {
-    assert_int_equal(regfast_registration_wait(NULL, 0, NULL, 0), -EINVAL);
-    assert_int_equal(regfast_leave(NULL, 0, NULL, 0), -EINVAL);
-    assert_int_equal(regfast_drain_and_leave(NULL, 0, 0, NULL, 0), -EINVAL);
-    assert_string_equal(regfast_registration_addr(NULL), "");
-    regfast_registration_free(NULL);
+    assert_int_equal(regfast_registration_wait(nullptr, 0, nullptr, 0), -EINVAL);
+    assert_int_equal(regfast_leave(nullptr, 0, nullptr, 0), -EINVAL);
+    assert_int_equal(regfast_drain_and_leave(nullptr, 0, 0, nullptr, 0), -EINVAL);
+    assert_string_equal(regfast_registration_addr(nullptr), "");
+    regfast_registration_free(nullptr);
 }
 
 SCENARIO(options_of_a_newer_program_are_taken_unless_they_ask_for_more)
@@ -396,7 +397,7 @@ SCENARIO(options_of_a_newer_program_are_taken_unless_they_ask_for_more)
 
 SCENARIO(a_bind_address_in_use_is_named)
 {
-    struct node other = node_start_at("other", NULL);
+    struct node other = node_start_at("other", nullptr);
     struct regfast_register_options options = options_for(other.address);
     gossip_options.bind = other.address;
     assert_refused(&options, -EADDRINUSE, other.address);
@@ -427,7 +428,7 @@ SCENARIO(a_service_that_was_killed_is_registered_again_on_another_port_at_once)
     assert_eventually(node_sees_tag(&voter, "web-1", "addr", "10.0.0.2:80"));
     assert_true(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
     sleep_ms(4000); /* the vote about its name takes 3.2 s */
-    assert_int_equal(regfast_registration_wait(registration, 0, NULL, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, 0, nullptr, 0), 0);
     assert_int_equal(log_count("registry", "node_failed"), 0);
     regfast_registration_free(registration);
     node_kill(&voter);
@@ -439,8 +440,8 @@ SCENARIO(a_service_that_was_killed_is_registered_again_on_another_port_at_once)
 static void prefork(const struct regfast_register_options *options, int ready_fd, int end_fd)
 {
     struct regfast_registration *registration;
-    if (regfast_register(options, &registration, NULL, 0) < 0 ||
-        regfast_registration_wait(registration, FIXTURE_SOON_MS, NULL, 0) < 0) {
+    if (regfast_register(options, &registration, nullptr, 0) < 0 ||
+        regfast_registration_wait(registration, FIXTURE_SOON_MS, nullptr, 0) < 0) {
         _exit(1);
     }
     pid_t worker = fork();
@@ -475,7 +476,7 @@ SCENARIO(a_worker_that_outlives_its_service_does_not_keep_the_name)
     assert_int_equal(read(ready[0], &byte, 1), 1);
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
     assert_int_equal(kill(service, SIGKILL), 0);
-    assert_int_equal(waitpid(service, NULL, 0), service);
+    assert_int_equal(waitpid(service, nullptr, 0), service);
 
     options.addr = "10.0.0.2:80";
     struct regfast_registration *registration = registered(&options);
@@ -529,13 +530,13 @@ SCENARIO(a_service_whose_old_location_is_silent_waits_for_its_id_and_has_it_when
     }
     assert_soon(atomic_load(&last_state) ==
                 REGFAST_REGISTRATION_WAITING); /* it is called a moment later */
-    assert_int_equal(regfast_registration_wait(registration, 0, NULL, 0), -EEXIST);
+    assert_int_equal(regfast_registration_wait(registration, 0, nullptr, 0), -EEXIST);
     assert_true(node_sees_tag(&registry, "web-1", "addr", "10.0.0.1:80"));
 
     assert_eventually(node_sees_tag(&registry, "web-1", "addr", "10.0.0.2:80") ||
                       node_sees(&registry, "web-1", RF_MEMBER_FAILED));
     assert_true(node_sees(&registry, "web-1", RF_MEMBER_ALIVE)); /* the id was never vacant */
-    assert_int_equal(regfast_registration_wait(registration, FIXTURE_SOON_MS, NULL, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_SOON_MS, nullptr, 0), 0);
     assert_soon(atomic_load(&last_state) ==
                 REGFAST_REGISTRATION_JOINED); /* it is called a moment later */
     regfast_registration_free(registration);
@@ -556,7 +557,7 @@ static struct node weighted_node(const char *name, const char *group, const char
     config->tags = tags;
     config->tags_count = 2;
     config->seeds = &seed;
-    config->seeds_count = seed != NULL;
+    config->seeds_count = seed != nullptr;
     return node_start(config);
 }
 
@@ -567,28 +568,28 @@ static struct regfast_registration *joined(const struct node *seed, const char *
     options.id = id;
     options.weight = replicas;
     struct regfast_registration *registration = registered(&options);
-    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, nullptr, 0), 0);
     assert_int_equal(regfast_registration_state(registration), REGFAST_REGISTRATION_JOINED);
     return registration;
 }
 
 SCENARIO(a_weight_stays_10000_until_the_go_registry_has_gone)
 {
-    struct node go = weighted_node("go", RF_REGISTRY_GROUP, "10000", NULL);
+    struct node go = weighted_node("go", RF_REGISTRY_GROUP, "10000", nullptr);
     struct regfast_registration *drains = joined(&go, "web_1", 0);
     struct regfast_registration *stays = joined(&go, "web_2", 10000);
     char error[REGFAST_ERROR_SIZE];
     assert_int_equal(regfast_set_weight(stays, 0, error, sizeof(error)), -EPERM);
     assert_contains(error, "weight 0: only 10000 is allowed while the Go registry 'go'");
-    assert_int_equal(regfast_set_weight(stays, 10000, NULL, 0), 0);
+    assert_int_equal(regfast_set_weight(stays, 10000, nullptr, 0), 0);
 
-    assert_int_equal(regfast_drain_and_leave(drains, 100, 15000, NULL, 0), 0);
+    assert_int_equal(regfast_drain_and_leave(drains, 100, 15000, nullptr, 0), 0);
     assert_soon(node_sees(&go, "web_1", RF_MEMBER_LEFT));
     assert_true(node_sees_tag(&go, "web_1", "replicas", "10000"));
     assert_int_equal(log_count("go", "node_update"), 0);
 
     node_leave(&go);
-    assert_eventually(regfast_set_weight(stays, 5, NULL, 0) == 0);
+    assert_eventually(regfast_set_weight(stays, 5, nullptr, 0) == 0);
     regfast_registration_free(drains);
     regfast_registration_free(stays);
 }
@@ -603,9 +604,9 @@ SCENARIO(a_wrong_weight_is_refused_also_when_the_go_registry_calls_first)
     struct regfast_register_options options = options_for(silent);
     gossip_options.bind = bind;
     struct regfast_registration *registration = registered(&options);
-    assert_int_equal(regfast_set_weight(registration, 5, NULL, 0), 0);
+    assert_int_equal(regfast_set_weight(registration, 5, nullptr, 0), 0);
     struct node go = weighted_node("go", RF_REGISTRY_GROUP, "10000", bind);
-    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0),
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, nullptr, 0),
                      -EPERM);
     char error[REGFAST_ERROR_SIZE];
     assert_int_equal(regfast_set_healthy(registration, 0, error, sizeof(error)), -EPERM);
@@ -614,9 +615,9 @@ SCENARIO(a_wrong_weight_is_refused_also_when_the_go_registry_calls_first)
     assert_contains(error, "weight 5: only 10000");
     assert_soon(regfast_registration_state(registration) == REGFAST_REGISTRATION_LEFT);
     assert_int_equal(node_members_count(&go), 1);
-    assert_int_equal(regfast_drain_and_leave(registration, UINT32_MAX, 0, NULL, 0),
+    assert_int_equal(regfast_drain_and_leave(registration, UINT32_MAX, 0, nullptr, 0),
                      0); /* it has nothing to finish */
-    assert_int_equal(regfast_leave(registration, 0, NULL, 0), 0);
+    assert_int_equal(regfast_leave(registration, 0, nullptr, 0), 0);
     regfast_registration_free(registration);
     node_kill(&go);
 }
@@ -637,7 +638,7 @@ SCENARIO(a_member_without_a_weight_sends_10000_once_a_go_registry_appears)
     struct node registry = registry_with_default("v2");
     struct regfast_registration *registration = joined(&registry, "web-1", 0);
     assert_eventually(node_sees_tag(&registry, "web-1", "group", "web"));
-    assert_true(node_sees_tag(&registry, "web-1", "replicas", NULL));
+    assert_true(node_sees_tag(&registry, "web-1", "replicas", nullptr));
     struct node go = weighted_node("go", RF_REGISTRY_GROUP, "10000", registry.address);
     assert_eventually(node_sees_tag(&go, "web-1", "replicas", "10000"));
     regfast_registration_free(registration);
@@ -649,10 +650,10 @@ SCENARIO(a_member_without_a_weight_sends_10000_only_if_it_votes_for_crc32)
 {
     static const struct {
         const char *registry, *own, *replicas;
-    } cases[] = {{"v2", NULL, NULL},
+    } cases[] = {{"v2", nullptr, nullptr},
                  {"v2", "crc32", "10000"},
-                 {"crc32", NULL, "10000"},
-                 {"crc32", "v2", NULL}};
+                 {"crc32", nullptr, "10000"},
+                 {"crc32", "v2", nullptr}};
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct node registry = registry_with_default(cases[i].registry);
         struct node heavy = weighted_node("heavy", "web", "10000", registry.address);
@@ -662,7 +663,7 @@ SCENARIO(a_member_without_a_weight_sends_10000_only_if_it_votes_for_crc32)
         struct regfast_registration *registration = registered(&options);
         assert_eventually(node_sees_tag(&registry, "web-1", "group", "web"));
         assert_true(node_sees_tag(&registry, "web-1", "replicas", cases[i].replicas));
-        assert_true(node_sees_tag(&registry, "web-1", "weight", NULL));
+        assert_true(node_sees_tag(&registry, "web-1", "weight", nullptr));
         regfast_registration_free(registration);
         node_kill(&heavy);
         node_kill(&registry);
@@ -677,28 +678,28 @@ SCENARIO(health_and_weight_do_not_change_each_other)
     struct regfast_registration *registration = registered(&options);
     assert_eventually(node_sees_tag(&first, "web-1", "check", "failed"));
     assert_true(node_sees_tag(&first, "web-1", "replicas", "10000"));
-    assert_int_equal(regfast_set_healthy(registration, 1, NULL, 0), 0);
+    assert_int_equal(regfast_set_healthy(registration, 1, nullptr, 0), 0);
     assert_eventually(!node_sees_tag(&first, "web-1", "check", "failed"));
     assert_true(node_sees_tag(&first, "web-1", "replicas", "10000"));
-    assert_int_equal(regfast_set_healthy(registration, 0, NULL, 0), 0);
-    assert_int_equal(regfast_set_weight(registration, 7, NULL, 0), 0);
+    assert_int_equal(regfast_set_healthy(registration, 0, nullptr, 0), 0);
+    assert_int_equal(regfast_set_weight(registration, 7, nullptr, 0), 0);
     assert_eventually(node_sees_tag(&first, "web-1", "replicas", "7"));
     assert_true(node_sees_tag(&first, "web-1", "check", "failed"));
-    assert_int_equal(regfast_set_healthy(registration, 1, NULL, 0), 0);
+    assert_int_equal(regfast_set_healthy(registration, 1, nullptr, 0), 0);
     assert_eventually(!node_sees_tag(&first, "web-1", "check", "failed"));
     assert_true(node_sees_tag(&first, "web-1", "replicas", "7"));
-    assert_int_equal(regfast_set_healthy(NULL, 0, NULL, 0), -EINVAL);
+    assert_int_equal(regfast_set_healthy(nullptr, 0, nullptr, 0), -EINVAL);
     regfast_registration_free(registration);
     node_kill(&first);
 }
 
 SCENARIO(a_running_member_keeps_its_weight_when_a_go_registry_comes)
 {
-    struct node registry = node_start_at("registry", NULL);
+    struct node registry = node_start_at("registry", nullptr);
     struct regfast_registration *registration = joined(&registry, "web-1", 1000);
     struct node go = weighted_node("go", RF_REGISTRY_GROUP, "10000", registry.address);
-    assert_eventually(regfast_set_weight(registration, 1000, NULL, 0) == -EPERM);
-    assert_int_equal(regfast_registration_wait(registration, 0, NULL, 0), 0);
+    assert_eventually(regfast_set_weight(registration, 1000, nullptr, 0) == -EPERM);
+    assert_int_equal(regfast_registration_wait(registration, 0, nullptr, 0), 0);
     assert_soon(node_sees_tag(&go, "web-1", "replicas", "1000"));
     regfast_registration_free(registration);
     node_kill(&go);
@@ -728,7 +729,7 @@ static void assert_joins(const char *registries)
     if (regfast_registration_wait(registration, FIXTURE_SOON_MS, error, sizeof(error)) < 0) {
         fail_msg("%s: %s", registries, error);
     }
-    (void)regfast_leave(registration, 15000, NULL, 0);
+    (void)regfast_leave(registration, 15000, nullptr, 0);
     regfast_registration_free(registration);
 }
 
@@ -767,15 +768,15 @@ SCENARIO(a_registry_that_is_late_and_then_moves_is_found_at_its_address_for_clie
     struct regfast_registration *registration = registered(&options);
     char error[REGFAST_ERROR_SIZE];
     assert_soon(regfast_registration_wait(registration, 0, error, sizeof(error)) == -ETIMEDOUT &&
-                strstr(error, "Connection refused") != NULL);
+                strstr(error, "Connection refused") != nullptr);
     assert_contains(error, addr);
     struct process *registry = program_start("registry", bind, addr);
-    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, nullptr, 0), 0);
     process_kill(registry);
-    assert_eventually(regfast_registration_wait(registration, 0, NULL, 0) == -ETIMEDOUT);
+    assert_eventually(regfast_registration_wait(registration, 0, nullptr, 0) == -ETIMEDOUT);
     any_address(bind);
     registry = program_start("moved", bind, addr);
-    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, nullptr, 0), 0);
     regfast_registration_free(registration);
     process_kill(registry);
 }
@@ -799,7 +800,7 @@ SCENARIO(a_registry_is_found_by_ipv6)
     struct regfast_register_options options = options_for(addr);
     gossip_options.bind = "[::1]:0";
     struct regfast_registration *registration = registered(&options);
-    assert_int_equal(regfast_registration_wait(registration, FIXTURE_SOON_MS, NULL, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_SOON_MS, nullptr, 0), 0);
     regfast_registration_free(registration);
     process_kill(registry);
 }
@@ -808,7 +809,7 @@ SCENARIO(a_registry_is_found_by_ipv6)
 SCENARIO(a_registry_that_advertises_loopback_is_joined_where_it_answered)
 {
     struct rf_address machine;
-    if (rf_own_address(NULL, true, &machine) == RF_OWN_LOOPBACK) {
+    if (rf_own_address(nullptr, true, &machine) == RF_OWN_LOOPBACK) {
         skip_scenario("this machine has no address but loopback");
     }
     char bind[RF_ADDRESS_TEXT_SIZE];
@@ -825,7 +826,7 @@ SCENARIO(a_registry_that_advertises_loopback_is_joined_where_it_answered)
     struct regfast_register_options options = options_for(addr);
     gossip_options.bind = ":0";
     struct regfast_registration *registration = registered(&options);
-    assert_int_equal(regfast_registration_wait(registration, FIXTURE_SOON_MS, NULL, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_SOON_MS, nullptr, 0), 0);
     regfast_registration_free(registration);
     process_kill(registry);
 }
@@ -843,13 +844,13 @@ static void *unknown_peer_run(void *context)
     const struct unknown_peer *unknown_peer = context;
     char request[4096];
     int fd;
-    while ((fd = accept4(unknown_peer->fd, NULL, NULL, SOCK_CLOEXEC)) >= 0) {
+    while ((fd = accept4(unknown_peer->fd, nullptr, nullptr, SOCK_CLOEXEC)) >= 0) {
         if (recv(fd, request, sizeof(request), 0) > 0) {
             (void)send(fd, unknown_peer->banner, strlen(unknown_peer->banner), MSG_NOSIGNAL);
         }
         close(fd);
     }
-    return NULL;
+    return nullptr;
 }
 
 static void unknown_peer_start(struct unknown_peer *unknown_peer, const char *banner)
@@ -862,17 +863,17 @@ static void unknown_peer_start(struct unknown_peer *unknown_peer, const char *ba
     unknown_peer->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     assert_int_equal(bind(unknown_peer->fd, (struct sockaddr *)&address, sizeof(address)), 0);
     assert_int_equal(listen(unknown_peer->fd, 16), 0);
-    if (banner != NULL) {
+    if (banner != nullptr) {
         assert_int_equal(
-            pthread_create(&unknown_peer->thread, NULL, unknown_peer_run, unknown_peer), 0);
+            pthread_create(&unknown_peer->thread, nullptr, unknown_peer_run, unknown_peer), 0);
     }
 }
 
 static void unknown_peer_end(struct unknown_peer *unknown_peer)
 {
     (void)shutdown(unknown_peer->fd, SHUT_RDWR); /* ends accept */
-    if (unknown_peer->banner != NULL) {
-        assert_int_equal(pthread_join(unknown_peer->thread, NULL), 0);
+    if (unknown_peer->banner != nullptr) {
+        assert_int_equal(pthread_join(unknown_peer->thread, nullptr), 0);
     }
     close(unknown_peer->fd);
 }
@@ -882,14 +883,14 @@ SCENARIO(a_port_of_another_program_is_named_with_what_would_be_right)
     static struct unknown_peer unknown_peers[3];
     unknown_peer_start(&unknown_peers[0], "HTTP/1.1 400 Bad Request\r\n\r\n");
     unknown_peer_start(&unknown_peers[1], "SSH-2.0-OpenSSH_9.2\r\n");
-    unknown_peer_start(&unknown_peers[2], NULL);
+    unknown_peer_start(&unknown_peers[2], nullptr);
     for (size_t i = 0; i < 3; i++) {
         struct regfast_register_options options = options_for(unknown_peers[i].address);
         struct regfast_registration *registration = registered(&options);
         char error[REGFAST_ERROR_SIZE];
         assert_eventually(regfast_registration_wait(registration, 0, error, sizeof(error)) < 0 &&
                           strstr(error, "is the port right? by default a registry has 7370 for "
-                                        "gossip and 9800 for clients") != NULL);
+                                        "gossip and 9800 for clients") != nullptr);
         assert_contains(error, unknown_peers[i].address);
         regfast_registration_free(registration);
     }
@@ -949,6 +950,6 @@ int main(int argc, char **argv)
         scenario_test(a_registry_that_advertises_loopback_is_joined_where_it_answered),
         scenario_test(a_port_of_another_program_is_named_with_what_would_be_right),
     };
-    const int failures_count = cmocka_run_group_tests(tests, NULL, NULL);
+    const int failures_count = cmocka_run_group_tests(tests, nullptr, nullptr);
     return failures_count == 0 && has_skipped ? 77 : failures_count;
 }

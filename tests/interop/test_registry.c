@@ -35,12 +35,12 @@ struct registry {
 
 static bool registry_answers(struct registry *registry)
 {
-    return regfast_ping(registry->client, NULL, NULL, 0) == 0;
+    return regfast_ping(registry->client, nullptr, nullptr, 0) == 0;
 }
 
 static struct registry registry_start(const char *name, const char *registries)
 {
-    struct registry registry = {0};
+    struct registry registry = {};
     char error[REGFAST_ERROR_SIZE];
     snprintf(registry.name, sizeof(registry.name), "%s", name);
     snprintf(registry.bind, sizeof(registry.bind), "%s:%u", fixture_host(), fixture_port());
@@ -58,7 +58,7 @@ static struct registry registry_start(const char *name, const char *registries)
                                                     "2",
                                                     "-log-level",
                                                     "info",
-                                                    registries != NULL ? "-registries" : NULL,
+                                                    registries != nullptr ? "-registries" : nullptr,
                                                     registries};
     registry.process = process_start(name, arguments);
     const struct regfast_options options = {.size = sizeof(options), .no_discovery = 1};
@@ -87,22 +87,22 @@ static bool matches(const struct registry *registry, const char *group, const ch
                     const char *id, const char *addr)
 {
     struct regfast_owner owner;
-    return regfast_match(registry->client, group, key, strlen(key), &owner, NULL, 0) == 0 &&
-           strcmp(owner.id, id) == 0 && (addr == NULL || strcmp(owner.addr, addr) == 0);
+    return regfast_match(registry->client, group, key, strlen(key), &owner, nullptr, 0) == 0 &&
+           strcmp(owner.id, id) == 0 && (addr == nullptr || strcmp(owner.addr, addr) == 0);
 }
 
 static bool has_no_owner(const struct registry *registry, const char *group)
 {
     struct regfast_owner owner;
-    return regfast_match(registry->client, group, "k", 1, &owner, NULL, 0) == REGFAST_ENOTFOUND;
+    return regfast_match(registry->client, group, "k", 1, &owner, nullptr, 0) == REGFAST_ENOTFOUND;
 }
 
 /* Whether the group's list has ID in that state, with that weight (0: any). */
 static bool lists(const struct registry *registry, const char *group, const char *id,
                   enum regfast_member_state state, uint32_t replicas)
 {
-    struct regfast_member_list *list = NULL;
-    if (regfast_members(registry->client, group, &list, NULL, 0) < 0) {
+    struct regfast_member_list *list = nullptr;
+    if (regfast_members(registry->client, group, &list, nullptr, 0) < 0) {
         return false;
     }
     bool is_listed = false;
@@ -122,7 +122,7 @@ static size_t keys_of(const struct registry *registry, const char *group, const 
     for (int i = 0; i < 1000; i++) {
         char key[16];
         snprintf(key, sizeof(key), "user-%d", i);
-        count += matches(registry, group, key, id, NULL);
+        count += matches(registry, group, key, id, nullptr);
     }
     return count;
 }
@@ -132,13 +132,13 @@ static json_t *regfast_json(const struct registry *registry, const char *const *
 {
     const char *all[FIXTURE_ARGUMENTS_MAX] = {regfast_program, "-s", registry->addr, "--json"};
     size_t count = 4;
-    for (; *arguments != NULL; arguments++) {
+    for (; *arguments != nullptr; arguments++) {
         all[count++] = *arguments;
     }
-    char *output = NULL;
+    char *output = nullptr;
     int status = run(20000, &output, all);
-    json_t *root = json_loads(output, 0, NULL);
-    if (status != 0 || root == NULL) {
+    json_t *root = json_loads(output, 0, nullptr);
+    if (status != 0 || root == nullptr) {
         fail_msg("regfast %s: exit status %d: %s", all[4], status, output);
     }
     free(output);
@@ -199,11 +199,11 @@ static struct regfast_registration *library_service_start(const char *id, const 
         .gossip = &gossip,
         .weight = 10000,
     };
-    struct regfast_registration *registration = NULL;
+    struct regfast_registration *registration = nullptr;
     if (regfast_register(&options, &registration, error, sizeof(error)) < 0) {
         fail_msg("%s", error);
     }
-    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, nullptr, 0), 0);
     return registration;
 }
 
@@ -211,7 +211,7 @@ static struct regfast_registration *library_service_start(const char *id, const 
 
 SCENARIO(an_agent_becomes_a_matchable_service_and_sees_registry_and_library_members)
 {
-    struct registry registry = registry_start("registry", NULL);
+    struct registry registry = registry_start("registry", nullptr);
     assert_true(has_no_owner(&registry, "web"));
     struct agent agent = service_start("agent", "addr=10.0.0.1:80", &registry);
     assert_soon(matches(&registry, "web", "alice", "agent", "10.0.0.1:80"));
@@ -222,7 +222,7 @@ SCENARIO(an_agent_becomes_a_matchable_service_and_sees_registry_and_library_memb
     assert_uint_in_range(keys_of(&registry, "web", "library"), 400, 600);
 
     assert_soon(agent_members_count(&agent, "alive") == 3);
-    assert_int_equal(agent_members_count(&agent, NULL), 3);
+    assert_int_equal(agent_members_count(&agent, nullptr), 3);
     assert_true(agent_sees_tag(&agent, "registry", "group", "registry-group"));
     assert_true(agent_sees_tag(&agent, "registry", "addr", registry.addr));
     assert_true(agent_sees_tag(&agent, "library", "group", "web"));
@@ -230,7 +230,7 @@ SCENARIO(an_agent_becomes_a_matchable_service_and_sees_registry_and_library_memb
     assert_true(agent_sees_tag(&agent, "library", "replicas", "10000"));
     assert_true(matches(&registry, "registry-group", "any", "registry", registry.addr));
 
-    char *output = NULL;
+    char *output = nullptr;
     assert_int_equal(run(10000, &output,
                          ARGUMENTS(regfast_program, "-s", registry.addr, "match", "registry-group",
                                    "alice", "bob")),
@@ -241,7 +241,7 @@ SCENARIO(an_agent_becomes_a_matchable_service_and_sees_registry_and_library_memb
     assert_string_equal(output, expected);
     free(output);
 
-    assert_int_equal(regfast_leave(library, 15000, NULL, 0), 0);
+    assert_int_equal(regfast_leave(library, 15000, nullptr, 0), 0);
     regfast_registration_free(library);
     assert_soon(agent_sees(&agent, "library", "left"));
     registry_stop(&registry);
@@ -250,9 +250,9 @@ SCENARIO(an_agent_becomes_a_matchable_service_and_sees_registry_and_library_memb
 
 SCENARIO(tags_that_make_no_sense_are_left_out_and_take_no_others_down)
 {
-    struct registry registry = registry_start("registry", NULL);
+    struct registry registry = registry_start("registry", nullptr);
     struct agent good = service_start("good", "addr=10.0.0.1:80", &registry);
-    assert_soon(matches(&registry, "web", "k", "good", NULL));
+    assert_soon(matches(&registry, "web", "k", "good", nullptr));
     static const char *const bad[] = {"replicas=1.5", "replicas=-1", "replicas=abc", "addr="};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         free(agent_run(&good, ARGUMENTS("tags", "-set", bad[i])));
@@ -279,7 +279,7 @@ SCENARIO(tags_that_make_no_sense_are_left_out_and_take_no_others_down)
 
 SCENARIO(a_service_that_stops_is_out_and_a_changed_one_answers_differently)
 {
-    struct registry registry = registry_start("registry", NULL);
+    struct registry registry = registry_start("registry", nullptr);
     struct agent a = service_start("a", "addr=10.0.0.1:80", &registry);
     struct agent b = service_start("b", "addr=10.0.0.2:80", &registry);
     assert_soon(keys_of(&registry, "web", "b") > 0);
@@ -304,14 +304,14 @@ SCENARIO(a_service_that_stops_is_out_and_a_changed_one_answers_differently)
 static void *drain(void *argument)
 {
     static int code;
-    code = regfast_drain_and_leave(argument, 6000, 15000, NULL, 0);
+    code = regfast_drain_and_leave(argument, 6000, 15000, nullptr, 0);
     return &code;
 }
 
 /* What everybody is told of a library's member that changes its weight, drains and leaves. */
 SCENARIO(a_weight_is_followed_and_who_drains_gets_no_keys_and_never_looks_failed)
 {
-    struct registry first = registry_start("first", NULL);
+    struct registry first = registry_start("first", nullptr);
     struct registry second = registry_start("second", first.bind);
     struct agent agent = service_start("agent", "addr=10.0.0.1:80", &first);
     struct regfast_registration *library = library_service_start("library", second.bind);
@@ -321,7 +321,7 @@ SCENARIO(a_weight_is_followed_and_who_drains_gets_no_keys_and_never_looks_failed
         assert_soon(lists(registries[i], "web", "library", REGFAST_MEMBER_ALIVE, 10000));
         assert_uint_in_range(keys_of(registries[i], "web", "library"), 400, 600);
     }
-    assert_int_equal(regfast_set_weight(library, 2500, NULL, 0), 0);
+    assert_int_equal(regfast_set_weight(library, 2500, nullptr, 0), 0);
     for (int i = 0; i < 2; i++) {
         assert_soon(lists(registries[i], "web", "library", REGFAST_MEMBER_ALIVE, 2500));
         assert_uint_in_range(keys_of(registries[i], "web", "library"), 120, 280);
@@ -332,8 +332,8 @@ SCENARIO(a_weight_is_followed_and_who_drains_gets_no_keys_and_never_looks_failed
     registry_stop(&third); /* with five members, gossip may miss one for longer than a drain */
 
     pthread_t thread;
-    void *code = NULL;
-    assert_int_equal(pthread_create(&thread, NULL, drain, library), 0);
+    void *code = nullptr;
+    assert_int_equal(pthread_create(&thread, nullptr, drain, library), 0);
     for (int i = 0; i < 2; i++) {
         assert_soon(lists(registries[i], "web", "library", REGFAST_MEMBER_DRAINING, 0));
     }
@@ -370,10 +370,10 @@ static struct regfast_watch *watch_group(const struct registry *registry,
                                          struct regfast_client **ret_client)
 {
     const struct regfast_options options = {.size = sizeof(options), .background = 1};
-    struct regfast_watch *watch = NULL;
-    assert_int_equal(regfast_open(registry->addr, &options, ret_client, NULL, 0), 0);
-    assert_int_equal(regfast_watch(*ret_client, "web", &watch, NULL, 0), 0);
-    assert_int_equal(regfast_watch_wait(watch, 0, 10000, NULL, 0), 0);
+    struct regfast_watch *watch = nullptr;
+    assert_int_equal(regfast_open(registry->addr, &options, ret_client, nullptr, 0), 0);
+    assert_int_equal(regfast_watch(*ret_client, "web", &watch, nullptr, 0), 0);
+    assert_int_equal(regfast_watch_wait(watch, 0, 10000, nullptr, 0), 0);
     return watch;
 }
 
@@ -398,33 +398,33 @@ static bool all_are_of(struct regfast_reader *reader, const char *id)
 
 SCENARIO(who_watches_sees_one_drain_after_the_other_and_believes_it)
 {
-    struct registry registry = registry_start("registry", NULL);
+    struct registry registry = registry_start("registry", nullptr);
     struct regfast_registration *first = library_service_start("first", registry.bind);
     struct regfast_registration *second = library_service_start("second", registry.bind);
     assert_soon(lists(&registry, "web", "first", REGFAST_MEMBER_ALIVE, 0));
     assert_soon(lists(&registry, "web", "second", REGFAST_MEMBER_ALIVE, 0));
-    struct regfast_client *client = NULL;
+    struct regfast_client *client = nullptr;
     struct regfast_watch *watch = watch_group(&registry, &client);
-    struct regfast_reader *reader = NULL;
-    assert_int_equal(regfast_reader_new(watch, &reader, NULL, 0), 0);
+    struct regfast_reader *reader = nullptr;
+    assert_int_equal(regfast_reader_new(watch, &reader, nullptr, 0), 0);
 
     pthread_t thread;
-    assert_int_equal(pthread_create(&thread, NULL, drain, first), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, drain, first), 0);
     assert_soon(lists(&registry, "web", "first", REGFAST_MEMBER_DRAINING, 0));
     assert_soon(all_are_of(reader, "second"));
     assert_soon(watch_status(watch).state == REGFAST_WATCH_LIVE);
     while (!lists(&registry, "web", "first", REGFAST_MEMBER_LEFT, 0)) {
         assert_true(all_are_of(reader, "second"));
     }
-    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(pthread_join(thread, nullptr), 0);
 
     /* The last one wants no keys either, and that is no accident: the watch believes it. */
     struct regfast_owner owner;
-    assert_int_equal(pthread_create(&thread, NULL, drain, second), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, drain, second), 0);
     assert_soon(lists(&registry, "web", "second", REGFAST_MEMBER_DRAINING, 0));
     assert_true(has_no_owner(&registry, "web"));
     assert_soon(regfast_local_match(reader, "k", 1, &owner) == REGFAST_ENOTFOUND);
-    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(pthread_join(thread, nullptr), 0);
     assert_soon(watch_status(watch).state == REGFAST_WATCH_LIVE);
     assert_int_equal(watch_status(watch).in_ring_count, 0);
     assert_int_equal(watch_status(watch).refused, 0);
@@ -438,7 +438,7 @@ SCENARIO(who_watches_sees_one_drain_after_the_other_and_believes_it)
 
 SCENARIO(a_killed_service_is_out_after_suspicion_and_back_when_restarted)
 {
-    struct registry registry = registry_start("registry", NULL);
+    struct registry registry = registry_start("registry", nullptr);
     struct agent a = service_start("a", "addr=10.0.0.1:80", &registry);
     struct agent b = service_start("b", "addr=10.0.0.2:80", &registry);
     assert_soon(keys_of(&registry, "web", "b") > 0 && keys_of(&registry, "web", "a") > 0);
@@ -457,7 +457,7 @@ SCENARIO(a_killed_service_is_out_after_suspicion_and_back_when_restarted)
 
 SCENARIO(a_registry_whose_name_another_node_has_ends_and_says_why)
 {
-    struct registry first = registry_start("first", NULL);
+    struct registry first = registry_start("first", nullptr);
     struct agent a = service_start("a", "addr=10.0.0.1:80", &first);
     char bind[96];
     snprintf(bind, sizeof(bind), "%s:%u", fixture_host(), fixture_port());
@@ -467,13 +467,13 @@ SCENARIO(a_registry_whose_name_another_node_has_ends_and_says_why)
     assert_int_equal(process_wait(impostor, FIXTURE_EVENTUALLY_MS), 1);
     assert_int_equal(log_count("impostor", "error name_lost"), 1);
     assert_true(agent_sees(&a, "first", "alive"));
-    assert_true(matches(&first, "web", "k", "a", NULL));
+    assert_true(matches(&first, "web", "k", "a", nullptr));
     registry_stop(&first);
 }
 
 SCENARIO(a_hang_up_does_not_end_a_registry_that_is_leaving)
 {
-    struct registry registry = registry_start("registry", NULL);
+    struct registry registry = registry_start("registry", nullptr);
     regfast_close(registry.client);
     process_signal(registry.process, SIGTERM);
     assert_soon(log_count("registry", "leaving") > 0);
@@ -494,8 +494,8 @@ static void assert_same_answers(const struct registry *a, const struct registry 
         snprintf(texts[i], sizeof(texts[i]), "key-%d", i);
         keys[i] = (struct regfast_key){texts[i], strlen(texts[i])};
     }
-    assert_int_equal(regfast_match_many(a->client, "web", keys, KEYS, owners_a, NULL, 0), 0);
-    assert_int_equal(regfast_match_many(b->client, "web", keys, KEYS, owners_b, NULL, 0), 0);
+    assert_int_equal(regfast_match_many(a->client, "web", keys, KEYS, owners_a, nullptr, 0), 0);
+    assert_int_equal(regfast_match_many(b->client, "web", keys, KEYS, owners_b, nullptr, 0), 0);
     size_t of_library = 0;
     for (int i = 0; i < KEYS; i++) {
         assert_string_equal(owners_a[i].id, owners_b[i].id);
@@ -507,7 +507,7 @@ static void assert_same_answers(const struct registry *a, const struct registry 
 
 SCENARIO(a_registry_that_knows_only_an_agent_learns_everything_and_agrees)
 {
-    struct registry first = registry_start("first", NULL);
+    struct registry first = registry_start("first", nullptr);
     struct agent a = service_start("a", "addr=10.0.0.1:80", &first);
     struct agent b = service_start("b", "addr=10.0.0.2:80", &first);
     struct regfast_registration *library = library_service_start("library", a.address);
@@ -523,7 +523,7 @@ SCENARIO(a_registry_that_knows_only_an_agent_learns_everything_and_agrees)
     assert_eventually(have_equal_digests(&first, &second));
     assert_same_answers(&first, &second);
 
-    assert_int_equal(regfast_leave(library, 15000, NULL, 0), 0);
+    assert_int_equal(regfast_leave(library, 15000, nullptr, 0), 0);
     regfast_registration_free(library);
     registry_stop(&second);
     registry_stop(&first);
@@ -534,7 +534,7 @@ SCENARIO(a_registry_that_knows_only_an_agent_learns_everything_and_agrees)
 static size_t listed_in(struct registry *registry, const char *group,
                         enum regfast_member_state state)
 {
-    struct regfast_member_list *list = NULL;
+    struct regfast_member_list *list = nullptr;
     char error[REGFAST_ERROR_SIZE];
     if (regfast_members(registry->client, group, &list, error, sizeof(error)) < 0) {
         return 0;
@@ -550,7 +550,7 @@ static size_t listed_in(struct registry *registry, const char *group,
 SCENARIO(a_registry_that_was_stopped_declares_nobody_dead)
 {
     static const unsigned pauses_s[] = {1, 5, 20};
-    struct registry first = registry_start("first", NULL);
+    struct registry first = registry_start("first", nullptr);
     struct registry stopped = registry_start("stopped", first.bind);
     struct agent agent = service_start("agent", "addr=10.0.0.1:80", &first);
     (void)service_start("other", "addr=10.0.0.2:80", &stopped);
@@ -571,7 +571,7 @@ SCENARIO(a_registry_that_was_stopped_declares_nobody_dead)
     assert_int_equal(log_count("stopped", "node_failed"), 0);
     assert_true(log_count("stopped", "paused text=") >= 2);
     assert_eventually(have_equal_digests(&first, &stopped));
-    assert_int_equal(regfast_leave(library, 15000, NULL, 0), 0);
+    assert_int_equal(regfast_leave(library, 15000, nullptr, 0), 0);
     regfast_registration_free(library);
     registry_stop(&stopped);
     registry_stop(&first);
@@ -591,7 +591,7 @@ static struct process *service_register(const char *id, const char *bind,
 SCENARIO(a_service_that_crashes_again_and_again_has_keys_exactly_while_it_runs)
 {
     enum { CRASHES = 4 };
-    struct registry registry = registry_start("registry", NULL);
+    struct registry registry = registry_start("registry", nullptr);
     char bind[96];
     snprintf(bind, sizeof(bind), "%s:%u", fixture_host(), fixture_port());
     struct process *crashing = service_register("crashing", bind, &registry);
@@ -632,9 +632,9 @@ static struct quiet_check check_quiet_cluster(void *context)
 {
     const struct quiet_cluster *cluster = context;
     const struct registry *first = cluster->registries[0];
-    struct quiet_check look = {.is_complete = matches(first, "web", "k", "a", NULL) ||
-                                              matches(first, "web", "k", "b", NULL) ||
-                                              matches(first, "web", "k", "library", NULL)};
+    struct quiet_check look = {.is_complete = matches(first, "web", "k", "a", nullptr) ||
+                                              matches(first, "web", "k", "b", nullptr) ||
+                                              matches(first, "web", "k", "library", nullptr)};
     for (int i = 0; i < 2; i++) {
         look.is_complete &= agent_members_count(cluster->agents[i], "alive") == 5;
         look.complaints += agent_warnings_count(cluster->agents[i]) +
@@ -645,7 +645,7 @@ static struct quiet_check check_quiet_cluster(void *context)
 
 SCENARIO(registries_library_and_agents_are_quiet_for_a_minute)
 {
-    struct registry first = registry_start("first", NULL);
+    struct registry first = registry_start("first", nullptr);
     io = "epoll";
     struct registry second = registry_start("second", first.bind);
     struct agent a = service_start("a", "addr=10.0.0.1:80", &first);
@@ -656,7 +656,7 @@ SCENARIO(registries_library_and_agents_are_quiet_for_a_minute)
     struct quiet_cluster cluster = {.registries = {&first, &second}, .agents = {&a, &b}};
     assert_quiet_minute(check_quiet_cluster, &cluster);
     assert_true(have_equal_digests(&first, &second));
-    assert_int_equal(regfast_leave(library, 15000, NULL, 0), 0);
+    assert_int_equal(regfast_leave(library, 15000, nullptr, 0), 0);
     regfast_registration_free(library);
     registry_stop(&second);
     registry_stop(&first);
@@ -668,11 +668,11 @@ static void need_engine(void)
     if (strcmp(io, "uring") != 0) {
         return;
     }
-    char *output = NULL;
+    char *output = nullptr;
     const char *arguments[] = {"timeout", "2",           registry_program, "-io",         "uring",
-                               "-bind",   "127.0.0.1:0", "-addr",          "127.0.0.1:0", NULL};
+                               "-bind",   "127.0.0.1:0", "-addr",          "127.0.0.1:0", nullptr};
     int status = run(10000, &output, arguments);
-    if (status == 1 && strstr(output, "io_uring") != NULL) {
+    if (status == 1 && strstr(output, "io_uring") != nullptr) {
         printf("skipped: %s", output);
         exit(77);
     }
@@ -710,8 +710,8 @@ int main(int argc, char **argv)
     fixture_need_serf();
     need_engine();
     if (strcmp(argv[1], "behave") == 0) {
-        return cmocka_run_group_tests(behave, NULL, NULL);
+        return cmocka_run_group_tests(behave, nullptr, nullptr);
     }
-    return strcmp(argv[1], "quiet") == 0 ? cmocka_run_group_tests(quiet, NULL, NULL)
-                                         : cmocka_run_group_tests(services, NULL, NULL);
+    return strcmp(argv[1], "quiet") == 0 ? cmocka_run_group_tests(quiet, nullptr, nullptr)
+                                         : cmocka_run_group_tests(services, nullptr, nullptr);
 }

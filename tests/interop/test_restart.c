@@ -40,10 +40,10 @@ static struct process *service_start(const char *id)
 
 static size_t services_count(void)
 {
-    char *output = NULL;
+    char *output = nullptr;
     size_t count = 0;
     (void)run(20000, &output, ARGUMENTS(regfast_program, "-s", addr, "members", "web"));
-    for (const char *at = output; (at = strstr(at, "alive")) != NULL; at++) {
+    for (const char *at = output; (at = strstr(at, "alive")) != nullptr; at++) {
         count++;
     }
     free(output);
@@ -99,5 +99,5 @@ int main(int argc, char **argv)
     }
     registry_program = argv[1];
     regfast_program = argv[2];
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -28,7 +28,7 @@ static struct node lan_node(const char *name, const char *seed)
         {"group", "web"}, {"addr", "10.0.0.9:90"}, {"replicas", "100"}};
     config->profile = RF_GOSSIP_LAN;
     config->seeds = &seed;
-    config->seeds_count = seed == NULL ? 0 : 1;
+    config->seeds_count = seed == nullptr ? 0 : 1;
     config->tags = tags;
     config->tags_count = 3;
     return node_start(config);
@@ -45,7 +45,7 @@ static struct agent agent_at(const char *name, const char *seed)
 
 SCENARIO(an_agent_that_joins_our_node_is_seen_with_its_tags_and_sees_us_with_ours)
 {
-    struct node node = lan_node("node", NULL);
+    struct node node = lan_node("node", nullptr);
     struct agent agent = agent_at("agent", node.address);
     assert_soon(node_sees_tag(&node, "agent", "addr", "10.0.0.1:80"));
     assert_soon(agent_sees_tag(&agent, "node", "addr", "10.0.0.9:90"));
@@ -70,7 +70,7 @@ SCENARIO(our_node_that_joins_one_agent_learns_of_all)
 
 static uint64_t push_pulls_count(const struct node *node)
 {
-    struct rf_serf_stats stats = {0};
+    struct rf_serf_stats stats = {};
     assert_int_equal(rf_gossip_get_serf_stats(node->gossip, &stats), 0);
     return stats.swim.push_pulls;
 }
@@ -79,7 +79,7 @@ static uint64_t push_pulls_count(const struct node *node)
 SCENARIO(tags_that_change_on_either_side_reach_the_other)
 {
     enum { CHANGES_MAX = 5 };
-    struct node node = lan_node("node", NULL);
+    struct node node = lan_node("node", nullptr);
     struct agent agent = agent_at("agent", node.address);
     char value[32] = "";
     char change[64];
@@ -95,14 +95,14 @@ SCENARIO(tags_that_change_on_either_side_reach_the_other)
         assert_soon(node_sees_tag(&node, "agent", "addr", value));
     } while (push_pulls_count(&node) != before);
     free(agent_run(&agent, ARGUMENTS("tags", "-delete", "group")));
-    assert_soon(node_sees_tag(&node, "agent", "group", NULL));
+    assert_soon(node_sees_tag(&node, "agent", "group", nullptr));
     const struct rf_gossip_tag tags[] = {{"group", value}};
     i = 0;
     do {
         assert_true(i < CHANGES_MAX);
         snprintf(value, sizeof(value), "db-%d", i++);
         before = push_pulls_count(&node);
-        assert_int_equal(rf_gossip_set_tags(node.gossip, tags, 1, NULL), 0);
+        assert_int_equal(rf_gossip_set_tags(node.gossip, tags, 1, nullptr), 0);
         assert_soon(agent_sees_tag(&agent, "node", "group", value));
     } while (push_pulls_count(&node) != before);
     node_kill(&node);
@@ -110,7 +110,7 @@ SCENARIO(tags_that_change_on_either_side_reach_the_other)
 
 SCENARIO(agents_without_compression_are_understood)
 {
-    struct node node = lan_node("node", NULL);
+    struct node node = lan_node("node", nullptr);
     char join[96];
     snprintf(join, sizeof(join), "-join=%s", node.address);
     struct agent agent = agent_start("agent", ARGUMENTS("-disable-compression", join));
@@ -121,7 +121,7 @@ SCENARIO(agents_without_compression_are_understood)
 
 SCENARIO(an_agent_bound_to_every_address_is_no_unknown_peer)
 {
-    struct node node = lan_node("node", NULL);
+    struct node node = lan_node("node", nullptr);
     char join[96];
     char bind[96];
     char advertise[96];
@@ -144,7 +144,7 @@ SCENARIO(an_agent_bound_to_every_address_is_no_unknown_peer)
 
 SCENARIO(who_leaves_on_either_side_is_left_for_the_other)
 {
-    struct node node = lan_node("node", NULL);
+    struct node node = lan_node("node", nullptr);
     struct agent agent = agent_at("agent", node.address);
     struct agent witness = agent_at("witness", node.address);
     assert_soon(agent_members_count(&witness, "alive") == 3);
@@ -158,7 +158,7 @@ SCENARIO(who_leaves_on_either_side_is_left_for_the_other)
 
 SCENARIO(who_is_killed_on_either_side_fails_for_the_other_and_may_come_back)
 {
-    struct node node = lan_node("node", NULL);
+    struct node node = lan_node("node", nullptr);
     struct agent agent = agent_at("agent", node.address);
     struct agent witness = agent_at("witness", node.address);
     assert_soon(agent_members_count(&witness, "alive") == 3);
@@ -188,7 +188,7 @@ SCENARIO(who_is_killed_on_either_side_fails_for_the_other_and_may_come_back)
 
 SCENARIO(a_failed_agent_that_an_operator_forces_out_has_left)
 {
-    struct node node = lan_node("node", NULL);
+    struct node node = lan_node("node", nullptr);
     struct agent agent = agent_at("agent", node.address);
     struct agent witness = agent_at("witness", node.address);
     assert_soon(node_sees(&node, "agent", RF_MEMBER_ALIVE));
@@ -226,14 +226,14 @@ SCENARIO(of_two_nodes_with_one_name_the_newcomer_gives_up)
 
 SCENARIO(events_pass_and_queries_are_acknowledged)
 {
-    struct node node = lan_node("node", NULL);
+    struct node node = lan_node("node", nullptr);
     struct agent first = agent_at("first", node.address);
     struct agent second = agent_at("second", node.address);
     assert_soon(agent_members_count(&first, "alive") == 3);
     assert_soon(agent_members_count(&second, "alive") == 3);
     free(agent_run(&first, ARGUMENTS("event", "deploy", "v1")));
     assert_soon(log_count("second", "user-event: deploy") >= 1);
-    struct rf_serf_stats stats = {0};
+    struct rf_serf_stats stats = {};
     assert_int_equal(rf_gossip_get_serf_stats(node.gossip, &stats), 0);
     assert_true(stats.events_received >= 1);
 
@@ -268,10 +268,10 @@ SCENARIO(an_encrypted_cluster_of_agents_takes_us_in)
     /* An operator's command ends, whatever we answer to it. */
     char rpc[96];
     snprintf(rpc, sizeof(rpc), "-rpc-addr=%s", agent.rpc);
-    assert_int_not_equal(run(20000, NULL, ARGUMENTS("serf", "keys", "-list", rpc)), -1);
+    assert_int_not_equal(run(20000, nullptr, ARGUMENTS("serf", "keys", "-list", rpc)), -1);
 
     /* Without the key the agent is turned away, and told why. */
-    char *output = NULL;
+    char *output = nullptr;
     char bind[96];
     snprintf(bind, sizeof(bind), "-bind=%s:%u", fixture_host(), fixture_port());
     snprintf(rpc, sizeof(rpc), "-rpc-addr=%s:%u", fixture_host(), fixture_port());
@@ -299,7 +299,7 @@ static struct quiet_check check_quiet_cluster(void *context)
     }
     for (int i = 0; i < 2; i++) {
         const struct node *node = cluster->nodes[i];
-        struct rf_serf_stats stats = {0};
+        struct rf_serf_stats stats = {};
         assert_int_equal(rf_gossip_get_serf_stats(node->gossip, &stats), 0);
         look.is_complete &= node_status(node).alive_count == 5;
         look.complaints += log_count(node->name, " warn ") + log_count(node->name, " error ") +
@@ -310,7 +310,7 @@ static struct quiet_check check_quiet_cluster(void *context)
 
 SCENARIO(a_cluster_of_both_is_quiet_for_a_minute)
 {
-    struct node one = lan_node("one", NULL);
+    struct node one = lan_node("one", nullptr);
     struct node two = lan_node("two", one.address);
     struct agent first = agent_at("first", one.address);
     struct agent second = agent_at("second", two.address);
@@ -323,7 +323,7 @@ SCENARIO(a_cluster_of_both_is_quiet_for_a_minute)
     assert_quiet_minute(check_quiet_cluster, &cluster);
     assert_int_equal(COUNTER(&one, packets_rejected) + COUNTER(&two, packets_rejected), 0);
     assert_int_equal(COUNTER(&one, packet_parts_rejected), 0);
-    struct rf_serf_stats stats = {0};
+    struct rf_serf_stats stats = {};
     assert_int_equal(rf_gossip_get_serf_stats(one.gossip, &stats), 0);
     assert_int_equal(stats.swim.dropped_malformed + stats.serf_dropped_malformed, 0);
     node_kill(&two);
@@ -355,13 +355,13 @@ int main(int argc, char **argv)
     fixture_need_serf();
     const char *part = argc > 1 ? argv[1] : "join";
     if (strcmp(part, "leave") == 0) {
-        return cmocka_run_group_tests(leave, NULL, NULL);
+        return cmocka_run_group_tests(leave, nullptr, nullptr);
     }
     if (strcmp(part, "query") == 0) {
-        return cmocka_run_group_tests(query, NULL, NULL);
+        return cmocka_run_group_tests(query, nullptr, nullptr);
     }
     if (strcmp(part, "quiet") == 0) {
-        return cmocka_run_group_tests(quiet, NULL, NULL);
+        return cmocka_run_group_tests(quiet, nullptr, nullptr);
     }
-    return cmocka_run_group_tests(join, NULL, NULL);
+    return cmocka_run_group_tests(join, nullptr, nullptr);
 }

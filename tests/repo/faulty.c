@@ -12,7 +12,7 @@ int main(int argc, char *argv[])
     if (strcmp(mistake, "signed integer overflow") == 0) {
         return INT_MAX + argc;
     }
-    char *volatile memory = NULL;
+    char *volatile memory = nullptr;
     for (int i = 0; i < 10; i++) { /* a register may still point to the last block */
         memory = calloc(1, 1);
     }

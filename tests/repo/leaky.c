@@ -17,7 +17,7 @@ static void leaks(void **state)
     (void)state;
     void *volatile memory = malloc(100);
     assert_non_null(memory);
-    memory = NULL;
+    memory = nullptr;
     assert_int_equal(wanted, 1);
 }
 
@@ -26,5 +26,5 @@ int main(int argc, char *argv[])
     (void)argv;
     wanted = argc;
     const struct CMUnitTest tests[] = {cmocka_unit_test(leaks)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -185,9 +185,9 @@ static double processor_s(void)
 
 static int run_scenario(const struct rf_scenario *scenario, const char *command)
 {
-    struct rf_error err = {0};
-    if (arguments.plot != NULL &&
-        !rf_bench_report_run(RF_REPORT_SCRIPT, "check", "none", arguments.plot, NULL)) {
+    struct rf_error err = {};
+    if (arguments.plot != nullptr &&
+        !rf_bench_report_run(RF_REPORT_SCRIPT, "check", "none", arguments.plot, nullptr)) {
         return EXIT_FAILED;
     }
     struct rf_run run = {
@@ -218,7 +218,7 @@ static int run_scenario(const struct rf_scenario *scenario, const char *command)
                                   .trace = run.trace};
     int code = arguments.is_json ? rf_report_json(&run.report, &head, stdout, &err)
                                  : rf_report_print(&run.report, &head, stdout, &err);
-    if (code == 0 && arguments.plot != NULL) {
+    if (code == 0 && arguments.plot != nullptr) {
         code = rf_report_plot(&run.report, &head, arguments.plot, &err);
     }
     if (code < 0) {
@@ -235,7 +235,7 @@ int main(int argc, char **argv)
     rf_standard_fds_hold();
     join_arguments(argc, argv, command);
     static struct rf_options_given given;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int rest = rf_options_parse(&options, argc, argv, &given, &err);
     if (rest < 0) {
         (void)fprintf(stderr, "regsim: %s; see regsim --help\n", err.text);
@@ -255,11 +255,11 @@ int main(int argc, char **argv)
     if (arguments.is_list) {
         return list();
     }
-    if (arguments.scenario == NULL) {
+    if (arguments.scenario == nullptr) {
         return usage("no --scenario; see regsim --list");
     }
     const struct rf_scenario *scenario = rf_scenario_find(arguments.scenario);
-    if (scenario == NULL) {
+    if (scenario == nullptr) {
         (void)fprintf(stderr, "regsim: --scenario '%s': unknown; see regsim --list\n",
                       arguments.scenario);
         return EXIT_USAGE;

@@ -20,7 +20,7 @@ int64_t rf_report_blocks_held(void)
 
 static void release(void *array)
 {
-    blocks_held -= array != NULL;
+    blocks_held -= array != nullptr;
     free(array);
 }
 
@@ -31,9 +31,9 @@ static void *grown(void *array, size_t count, size_t *capacity, size_t size)
         return array;
     }
     *capacity = *capacity == 0 ? 16 : 2 * *capacity;
-    blocks_held += array == NULL;
+    blocks_held += array == nullptr;
     array = realloc(array, *capacity * size);
-    RF_ASSERT(array != NULL);
+    RF_ASSERT(array != nullptr);
     return array;
 }
 
@@ -50,7 +50,7 @@ void rf_samples_add(struct rf_samples *samples, double value)
 void rf_samples_fini(struct rf_samples *samples)
 {
     release(samples->values);
-    *samples = (struct rf_samples){0};
+    *samples = (struct rf_samples){};
 }
 
 static int compare(const void *a, const void *b)
@@ -103,7 +103,7 @@ void rf_report_fini(struct rf_report *report)
     }
     release(report->curves);
     release(report->rows);
-    *report = (struct rf_report){0};
+    *report = (struct rf_report){};
 }
 
 void rf_report_row(struct rf_report *report, double value, const char *unit, enum rf_aim aim,
@@ -234,7 +234,7 @@ static json_t *number(double value)
 static json_t *rows_json(const struct rf_report *report)
 {
     json_t *rows = json_array();
-    for (size_t i = 0; i < report->rows_count && rows != NULL; i++) {
+    for (size_t i = 0; i < report->rows_count && rows != nullptr; i++) {
         const struct rf_row *row = &report->rows[i];
         const char *aim = row->aim == RF_AIM_AT_MOST    ? "at most"
                           : row->aim == RF_AIM_AT_LEAST ? "at least"
@@ -243,9 +243,9 @@ static json_t *rows_json(const struct rf_report *report)
                                    number(row->value), "unit", row->unit, "aim", aim, "bound",
                                    row->aim == RF_AIM_NONE ? json_null() : number(row->bound),
                                    "pass", rf_row_passes(row));
-        if (object == NULL || json_array_append_new(rows, object) < 0) {
+        if (object == nullptr || json_array_append_new(rows, object) < 0) {
             json_decref(rows);
-            return NULL;
+            return nullptr;
         }
     }
     return rows;
@@ -258,15 +258,15 @@ int rf_report_json(const struct rf_report *report, const struct rf_report_head *
     (void)snprintf(trace, sizeof(trace), "%016llx", (unsigned long long)head->trace);
     json_t *rows = rows_json(report);
     json_t *object =
-        rows == NULL
-            ? NULL
+        rows == nullptr
+            ? nullptr
             : json_pack("{ss ss ss sI sI sf sf sf sf sI ss sb so}", "version", RF_VERSION,
                         "scenario", head->scenario, "command", head->command, "seed",
                         (json_int_t)head->seed, "seeds", (json_int_t)head->seeds, "virtual_s",
                         head->virtual_s, "node_hours", head->node_hours, "processor_s",
                         head->processor_s, "speed", speed(head), "events", (json_int_t)head->events,
                         "trace", trace, "pass", rf_report_passes(report), "rows", rows);
-    if (object == NULL) {
+    if (object == nullptr) {
         return rf_error_set(err, -ENOMEM, "report: no memory");
     }
     int code = json_dumpf(object, out, JSON_INDENT(2)) < 0 || fputc('\n', out) == EOF;

@@ -17,7 +17,7 @@ const struct rf_scenario *rf_scenario_find(const char *name)
             return &rf_scenarios[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 uint64_t rf_run_seed(const struct rf_run *run, size_t i)

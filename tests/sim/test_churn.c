@@ -37,7 +37,7 @@ static size_t index_of(const struct rf_sim *sim, size_t number)
     name_of(number, name);
     size_t index = 0;
     while (index < sim->nodes_count &&
-           (sim->nodes[index].serf == NULL || strcmp(sim->nodes[index].name, name) != 0)) {
+           (sim->nodes[index].serf == nullptr || strcmp(sim->nodes[index].name, name) != 0)) {
         index++;
     }
     return index;
@@ -46,7 +46,7 @@ static size_t index_of(const struct rf_sim *sim, size_t number)
 static size_t free_address(struct rf_sim *sim)
 {
     size_t index = below(sim, ADDRESSES);
-    while (sim->nodes[index].serf != NULL) {
+    while (sim->nodes[index].serf != nullptr) {
         index = (index + 1) % ADDRESSES;
     }
     return index;
@@ -244,14 +244,14 @@ static uint64_t run_churn(uint64_t seed)
 static uint64_t setting(const char *name, uint64_t otherwise)
 {
     const char *text = getenv(name);
-    return text != NULL ? strtoull(text, NULL, 0) : otherwise;
+    return text != nullptr ? strtoull(text, nullptr, 0) : otherwise;
 }
 
 static void a_cluster_under_churn_keeps_its_rings_right_and_comes_to_rest(void **state)
 {
     (void)state;
     const uint64_t first = setting("RF_SIM_SEED", 1);
-    const uint64_t count = setting("RF_SIM_SEEDS", getenv("RF_SIM_SEED") != NULL ? 1 : 40);
+    const uint64_t count = setting("RF_SIM_SEEDS", getenv("RF_SIM_SEED") != nullptr ? 1 : 40);
     for (uint64_t seed = first; seed < first + count; seed++) {
         print_message("RF_SIM_SEED=%llu\n", (unsigned long long)seed);
         (void)run_churn(seed);
@@ -276,7 +276,7 @@ static void a_single_registry_soon_moves_all_names_from_silent_addresses(void **
     sim.registries_count = 1;
     rf_sim_start(&sim, 1 + 2 * MEMBERS);
     /* A registry without peers does not wait for an isolation check. */
-    rf_serf_set_isolation(sim.nodes[0].serf, sim.now_ns, (struct rf_gossip_isolation){0});
+    rf_serf_set_isolation(sim.nodes[0].serf, sim.now_ns, (struct rf_gossip_isolation){});
     for (size_t i = 1; i <= MEMBERS; i++) {
         rf_sim_kill(&sim, MEMBERS + i);
     }
@@ -425,7 +425,7 @@ static void a_moved_registry_soon_drops_a_member_that_dies_at_its_start(void **s
 static bool is_listed_rightly(const struct rf_sim *sim, size_t registry)
 {
     for (size_t i = sim->registries_count; i < sim->nodes_count; i++) {
-        if ((rf_sim_status(sim, registry, i) == RF_SERF_ALIVE) != (sim->nodes[i].serf != NULL)) {
+        if ((rf_sim_status(sim, registry, i) == RF_SERF_ALIVE) != (sim->nodes[i].serf != nullptr)) {
             return false;
         }
     }
@@ -444,14 +444,14 @@ static double seconds_to_verify(struct rf_sim *sim, size_t count,
     }
     for (size_t verified_count = 0; verified_count < count;) {
         assert_true(sim->now_ns - start_ns < 50 * RF_SIM_S);
-        if (change != NULL) {
+        if (change != nullptr) {
             change(sim);
         }
         rf_sim_run(sim, 50 * RF_SIM_MS);
         verified_count = 0;
         for (size_t i = 0; i < count; i++) {
             if (rf_serf_verified(sim->nodes[i].serf).absences_count == 1) {
-                assert_true(change != NULL || is_listed_rightly(sim, i));
+                assert_true(change != nullptr || is_listed_rightly(sim, i));
                 verified_count++;
             }
         }
@@ -488,7 +488,7 @@ static double seconds_after_absence(uint64_t seed, size_t count)
     }
     rf_sim_run(&sim, end_ns - sim.now_ns);
     rf_sim_heal(&sim);
-    const double seconds = seconds_to_verify(&sim, away_count, NULL);
+    const double seconds = seconds_to_verify(&sim, away_count, nullptr);
     rf_sim_fini(&sim);
     return seconds;
 }
@@ -512,7 +512,7 @@ static void crash_or_restart(struct rf_sim *sim)
     }
     const size_t index =
         sim->registries_count + below(sim, sim->nodes_count - sim->registries_count);
-    if (sim->nodes[index].serf != NULL) {
+    if (sim->nodes[index].serf != nullptr) {
         rf_sim_crash(sim, index);
     } else {
         rf_sim_restart(sim, index);
@@ -706,5 +706,5 @@ int main(void)
         cmocka_unit_test(one_of_two_processes_with_a_name_ends_soon_after_a_partition),
         cmocka_unit_test(a_purged_member_without_udp_is_listed_soon_after_its_restart),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -32,11 +32,11 @@ static void for_seeds(const char *name, void (*scenario)(struct rf_sim *sim))
 {
     const char *chosen = getenv("RF_SIM_SEED");
     int64_t blocks_before = rf_sim_blocks_held();
-    size_t count = chosen != NULL ? 1 : sizeof(default_seeds) / sizeof(default_seeds[0]);
+    size_t count = chosen != nullptr ? 1 : sizeof(default_seeds) / sizeof(default_seeds[0]);
     struct rf_sim *sim = malloc(sizeof(*sim));
     assert_non_null(sim);
     for (size_t i = 0; i < count; i++) {
-        init(sim, name, chosen != NULL ? strtoull(chosen, NULL, 0) : default_seeds[i]);
+        init(sim, name, chosen != nullptr ? strtoull(chosen, nullptr, 0) : default_seeds[i]);
         scenario(sim);
         rf_sim_fini(sim);
     }
@@ -311,7 +311,7 @@ static void leave_alone(struct rf_sim *sim)
     rf_sim_leave(sim, 0);
     rf_sim_run(sim, 1200 * RF_SIM_MS);
     assert_true(sim->nodes[0].has_left);
-    assert_int_equal(rf_serf_leave(sim->nodes[0].serf, sim->now_ns, NULL), 0);
+    assert_int_equal(rf_serf_leave(sim->nodes[0].serf, sim->now_ns, nullptr), 0);
 }
 
 /* 30 of 40 have just died when one of the others leaves. */
@@ -545,7 +545,7 @@ static bool is_node_2_at(const struct rf_sim *sim, size_t index)
 {
     for (size_t i = 0; i < sim->nodes_count; i++) {
         struct rf_serf_member_view member;
-        if (sim->nodes[i].serf == NULL || i == 2 || i == 19) {
+        if (sim->nodes[i].serf == nullptr || i == 2 || i == 19) {
             continue;
         }
         if (!rf_serf_member_find(sim->nodes[i].serf, "node-2", 6, &member) ||
@@ -802,5 +802,5 @@ int main(void)
         cmocka_unit_test(of_two_nodes_with_one_name_the_younger_ends),
         cmocka_unit_test(a_majority_counts_more_than_age),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -90,7 +90,7 @@ static bool restart_step(struct rf_sim *sim, size_t nodes_count)
             }
         }
         if (!restart->has_started && restart->start_ns <= sim->now_ns) {
-            if (sim->nodes[i].serf != NULL) {
+            if (sim->nodes[i].serf != nullptr) {
                 rf_sim_kill(sim, i);
             }
             rf_sim_start_node(sim, i, sim->nodes[i].name);
@@ -166,10 +166,10 @@ static void run_storm(struct rf_sim *sim, const struct storm *storm)
 static void for_seeds(const char *name, const struct storm *storm)
 {
     const char *chosen = getenv("RF_SIM_SEED");
-    size_t count = chosen != NULL ? 1 : sizeof(default_seeds) / sizeof(default_seeds[0]);
+    size_t count = chosen != nullptr ? 1 : sizeof(default_seeds) / sizeof(default_seeds[0]);
     for (size_t i = 0; i < count; i++) {
         struct rf_sim sim;
-        rf_sim_init(&sim, chosen != NULL ? strtoull(chosen, NULL, 0) : default_seeds[i]);
+        rf_sim_init(&sim, chosen != nullptr ? strtoull(chosen, nullptr, 0) : default_seeds[i]);
         printf("%s: seed %llu\n", name, (unsigned long long)sim.seed);
         (void)fflush(stdout); /* a lost line is no failure of the test */
         run_storm(&sim, storm);
@@ -293,5 +293,5 @@ int main(void)
         cmocka_unit_test(a_storm_over_a_large_cluster_heals_too),
         cmocka_unit_test(who_wakes_after_a_pause_declares_nobody_dead),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -11,7 +11,7 @@ void rf_watch_member(struct rf_watch *watch, const struct rf_sim *sim, size_t ob
 {
     size_t subject = rf_sim_index(sim, output->name, output->name_size);
     if (output->change != RF_MEMBER_CHANGE_FAILED || subject >= watch->count ||
-        sim->nodes[subject].serf == NULL) {
+        sim->nodes[subject].serf == nullptr) {
         return;
     }
     watch->deaths++;
@@ -30,7 +30,7 @@ void rf_watch_begin(struct rf_watch *watch, struct rf_sim *sim, size_t bad_count
     RF_ASSERT(bad_count <= sim->nodes_count);
     *watch = (struct rf_watch){.count = sim->nodes_count, .bad_count = bad_count};
     watch->is_bad = calloc(watch->count, sizeof(watch->is_bad[0]));
-    RF_ASSERT(watch->is_bad != NULL);
+    RF_ASSERT(watch->is_bad != nullptr);
     for (size_t i = 0; i < bad_count; i++) {
         size_t index = rf_random_below(&sim->random, watch->count);
         while (watch->is_bad[index]) {
@@ -44,9 +44,9 @@ void rf_watch_begin(struct rf_watch *watch, struct rf_sim *sim, size_t bad_count
 
 void rf_watch_end(struct rf_watch *watch, struct rf_sim *sim)
 {
-    sim->on_member = NULL;
+    sim->on_member = nullptr;
     free(watch->is_bad);
-    watch->is_bad = NULL;
+    watch->is_bad = nullptr;
 }
 
 void rf_joining_step(struct rf_sim *sim, void *context)
@@ -54,7 +54,7 @@ void rf_joining_step(struct rf_sim *sim, void *context)
     enum { PAUSE_MAX_S = 30 };
     struct rf_joining *joining = context;
     struct rf_sim_node *node = &sim->nodes[joining->index];
-    if (node->serf == NULL || (joining->tries > 0 && node->generation != joining->generation)) {
+    if (node->serf == nullptr || (joining->tries > 0 && node->generation != joining->generation)) {
         return; /* the joining process has exited */
     }
     if (joining->tries > 0 && node->joins_done > joining->joins_done &&

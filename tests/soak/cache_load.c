@@ -54,7 +54,7 @@ static void *run_store(void *argument)
             continue;
         }
         if (event.data.fd == listener) {
-            event.data.fd = accept(listener, NULL, NULL);
+            event.data.fd = accept(listener, nullptr, nullptr);
             (void)epoll_ctl(epoll, EPOLL_CTL_ADD, event.data.fd, &event);
         } else if (read(event.data.fd, request, sizeof(request) - 1) > 0 &&
                    sscanf(request, "GET %11s", key) == 1) { /* one write, one at a time */
@@ -64,7 +64,7 @@ static void *run_store(void *argument)
             (void)close(event.data.fd);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void start_store(void)
@@ -76,7 +76,7 @@ static void start_store(void)
     listener = socket(AF_INET, SOCK_STREAM, 0);
     if (bind(listener, (struct sockaddr *)&addr, size) < 0 || listen(listener, SOMAXCONN) < 0 ||
         getsockname(listener, (struct sockaddr *)&addr, &size) < 0 ||
-        pthread_create(&thread, NULL, run_store, &listener) != 0) {
+        pthread_create(&thread, nullptr, run_store, &listener) != 0) {
         err(1, "cannot start the store");
     }
     printf("127.0.0.1:%u\n", ntohs(addr.sin_port));
@@ -86,9 +86,9 @@ static void start_store(void)
 
 static void disconnect(struct cache *cache)
 {
-    if (cache->stream != NULL) {
+    if (cache->stream != nullptr) {
         (void)fclose(cache->stream);
-        cache->stream = NULL;
+        cache->stream = nullptr;
     }
 }
 
@@ -98,7 +98,7 @@ static void dial(struct cache *cache)
     struct sockaddr_in addr = {.sin_family = AF_INET};
     (void)sscanf(cache->owner.addr, "%15[0-9.]", ip);
     (void)inet_pton(AF_INET, ip, &addr.sin_addr);
-    addr.sin_port = htons((uint16_t)strtoul(cache->owner.addr + strlen(ip) + 1, NULL, 10));
+    addr.sin_port = htons((uint16_t)strtoul(cache->owner.addr + strlen(ip) + 1, nullptr, 10));
     const int fd = socket(AF_INET, SOCK_STREAM, 0);
     cache->stream = fdopen(fd, "r");
     if (connect(fd, (struct sockaddr *)&addr, sizeof(addr)) < 0) {
@@ -130,10 +130,10 @@ static void send_keys(struct cache *cache)
         end = stpcpy(stpcpy(end, " "), cache->keys[i]);
     }
     *end++ = '\n';
-    if (cache->stream == NULL) {
+    if (cache->stream == nullptr) {
         dial(cache);
     }
-    if (cache->stream != NULL &&
+    if (cache->stream != nullptr &&
         write(fileno(cache->stream), line, (size_t)(end - line)) != end - line) {
         disconnect(cache);
     }
@@ -143,15 +143,15 @@ static void read_values(struct cache *cache)
 {
     for (size_t i = 0; i < cache->keys_count; i++) {
         char line[64];
-        if (cache->stream == NULL || fgets(line, sizeof(line), cache->stream) == NULL ||
-            strchr(line, '\n') == NULL) {
+        if (cache->stream == nullptr || fgets(line, sizeof(line), cache->stream) == nullptr ||
+            strchr(line, '\n') == nullptr) {
             disconnect(cache);
             failed++;
             continue;
         }
         *strchr(line, '\n') = '\0';
         const char *value = strstr(line, " of ");
-        if (value == NULL || strcmp(value + 4, cache->keys[i]) != 0) {
+        if (value == nullptr || strcmp(value + 4, cache->keys[i]) != 0) {
             errx(1, "%s answers '%s' for %s", cache->owner.id, line, cache->keys[i]);
         }
         hits += line[0] == 'H';
@@ -206,15 +206,15 @@ int main(int argc, char **argv)
     struct regfast_watch *watch;
     struct regfast_reader *reader;
     const struct regfast_options options = {.size = sizeof(options), .background = 1};
-    const size_t keys_count = argc == 4 ? strtoul(argv[2], NULL, 10) : 0;
+    const size_t keys_count = argc == 4 ? strtoul(argv[2], nullptr, 10) : 0;
     if (keys_count == 0) {
         errx(2, "usage: cache_load REGISTRIES KEYS SEED");
     }
-    struct rf_random random = {.state = strtoull(argv[3], NULL, 10)};
+    struct rf_random random = {.state = strtoull(argv[3], nullptr, 10)};
     double *sums = malloc(keys_count * sizeof(sums[0]));
-    if (sums == NULL || regfast_open(argv[1], &options, &client, error, sizeof(error)) < 0 ||
+    if (sums == nullptr || regfast_open(argv[1], &options, &client, error, sizeof(error)) < 0 ||
         regfast_watch(client, "cache", &watch, error, sizeof(error)) < 0 ||
-        regfast_reader_new(watch, &reader, NULL, 0) < 0) {
+        regfast_reader_new(watch, &reader, nullptr, 0) < 0) {
         errx(1, "%s", error);
     }
     for (size_t i = 0; i < keys_count; i++) {
@@ -222,8 +222,8 @@ int main(int argc, char **argv)
     }
     (void)signal(SIGPIPE, SIG_IGN);
     start_store();
-    while (fflush(stdout) == 0 && fgets(line, sizeof(line), stdin) != NULL) {
-        const size_t random_count = strtoul(line, NULL, 10);
+    while (fflush(stdout) == 0 && fgets(line, sizeof(line), stdin) != nullptr) {
+        const size_t random_count = strtoul(line, nullptr, 10);
         const size_t count = random_count > 0 ? random_count : keys_count;
         for (size_t i = 0; i < count; i++) {
             queue(reader, random_count > 0 ? pick_key(sums, keys_count, &random) : i);

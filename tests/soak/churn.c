@@ -159,11 +159,11 @@ static void check_catalog(const struct rf_catalog *catalog)
 static const struct rf_member *check_lookup(const struct rf_group *group, uint64_t hash)
 {
     const struct rf_member *owner = rf_group_owner(group, hash);
-    if (owner == NULL) {
+    if (owner == nullptr) {
         if (group->in_ring_count != 0) {
             fail("group '%s' has members and no owner", group->name);
         }
-        return NULL;
+        return nullptr;
     }
     if (owner != rf_group_member(group, rf_slice_text(owner->id)) || !rf_member_is_in_ring(owner)) {
         fail("group '%s': the owner is none of its members in the ring", group->name);
@@ -176,7 +176,7 @@ static const struct rf_member *check_lookup(const struct rf_group *group, uint64
 static const struct rf_member *slow_owner(const struct rf_catalog *catalog,
                                           const struct rf_group *group, uint64_t hash)
 {
-    const struct rf_member *owner = NULL;
+    const struct rf_member *owner = nullptr;
     uint64_t owner_distance = 0;
     for (size_t i = 0; i < group->members_count; i++) {
         const struct rf_member *member = rf_group_member_at(group, i);
@@ -189,7 +189,7 @@ static const struct rf_member *slow_owner(const struct rf_catalog *catalog,
         }
         rf_placement_points(catalog->default_spec.placement, member->id, 0, count, points);
         for (uint32_t j = 0; j < count; j++) {
-            if (owner == NULL || points[j] - hash < owner_distance) {
+            if (owner == nullptr || points[j] - hash < owner_distance) {
                 owner = member;
                 owner_distance = points[j] - hash;
             }
@@ -206,21 +206,21 @@ static const struct rf_group *find_cached(const struct rf_catalog *catalog,
     const char *id = is_without ? rf_group_member_at(group, 0)->id : "";
     const struct rf_group *found =
         is_without ? rf_group_without(group, rf_slice_text(id)) : rf_group_for_lookups(group);
-    if (found == NULL || (found->ring == NULL && found->in_ring_count > 0)) {
+    if (found == nullptr || (found->ring == nullptr && found->in_ring_count > 0)) {
         if (is_without) {
             rf_group_request_without(catalog, group, rf_slice_text(id), rf_clock_ns());
         } else {
             rf_group_request(group);
         }
-        return NULL;
+        return nullptr;
     }
-    if (found->ring != NULL) { /* v2 gets its tables and shares too */
+    if (found->ring != nullptr) { /* v2 gets its tables and shares too */
         rf_group_add_sample(found, rf_clock_ns());
         if (found->version % 16 == 0) {
             rf_group_request(group);
         }
     }
-    if (is_without && rf_group_member(found, rf_slice_text(id)) != NULL) {
+    if (is_without && rf_group_member(found, rf_slice_text(id)) != nullptr) {
         fail("group '%s' without '%s' has that member", group->name, id);
     }
     rf_group_touch(catalog, found, rf_clock_ns());
@@ -243,14 +243,14 @@ static void run_section(struct reader *self, struct rf_reader *reader, struct rf
     for (int i = 0; i < lookups_count; i++) {
         const char *name = group_names[rf_random_below(random, GROUPS_COUNT)];
         const struct rf_group *group = rf_catalog_group(catalog, name, strlen(name));
-        group = group != NULL && churn.is_cached ? find_cached(catalog, group, random) : group;
-        if (group == NULL) {
+        group = group != nullptr && churn.is_cached ? find_cached(catalog, group, random) : group;
+        if (group == nullptr) {
             continue; /* nobody is in it just now, or it has no ring */
         }
         const uint64_t key = rf_random_next(random);
         const uint64_t hash = rf_placement_spec_hash(catalog->default_spec, &key, sizeof(key));
         const struct rf_member *owner = check_lookup(group, hash);
-        if (owner != NULL) {
+        if (owner != nullptr) {
             check_address(owner);
         }
         if (i == 0 && owner != slow_owner(catalog, group, hash)) {
@@ -283,7 +283,7 @@ static void *run_reader(void *argument)
         }
         rf_reader_fini(&reader);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- the writer ---- */
@@ -292,7 +292,7 @@ static void change_one(struct rf_member_table *table, struct rf_random *random, 
 {
     char id[16];
     char addr[64];
-    struct rf_error err = {0};
+    struct rf_error err = {};
     const uint64_t group_index = rf_random_below(random, GROUPS_COUNT);
     const uint64_t id_index = rf_random_below(random, IDS_COUNT);
     (void)snprintf(id, sizeof(id), "%s-%llu", group_names[group_index],
@@ -324,7 +324,7 @@ static void sleep_until_ns(uint64_t time_ns)
 {
     const struct timespec until = {.tv_sec = (time_t)(time_ns / 1000000000),
                                    .tv_nsec = (long)(time_ns % 1000000000)};
-    (void)clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &until, NULL); /* early is harmless */
+    (void)clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &until, nullptr); /* early is harmless */
 }
 
 /* What a freed catalog looks like to a reader, for long enough to be seen. */
@@ -339,10 +339,10 @@ static void overwrite_for_a_moment(struct rf_catalog *catalog)
 
 static void publish_changes(struct rf_member_table *table)
 {
-    struct rf_error err = {0};
-    struct rf_catalog *next = NULL;
+    struct rf_error err = {};
+    struct rf_catalog *next = nullptr;
     expect_success(rf_member_table_commit(table, &next, &err), &err);
-    if (next != NULL) {
+    if (next != nullptr) {
         if (churn.is_fault) {
             overwrite_for_a_moment((struct rf_catalog *)rf_publisher_current(&churn.publisher));
         }
@@ -356,15 +356,15 @@ static void *run_job(void *job)
 {
     rf_ring_job_run(job);
     atomic_store(&churn.is_job_done, true);
-    return NULL;
+    return nullptr;
 }
 
 static void end_job(struct rf_member_table *table)
 {
-    struct rf_error err = {0};
-    (void)pthread_join(churn.job_thread, NULL); /* it only ends by returning */
+    struct rf_error err = {};
+    (void)pthread_join(churn.job_thread, nullptr); /* it only ends by returning */
     expect_success(rf_ring_job_end(table, churn.job, now_ns(), &err), &err);
-    churn.job = NULL;
+    churn.job = nullptr;
     churn.jobs_count++;
 }
 
@@ -377,8 +377,8 @@ static void update_rings(struct rf_member_table *table)
     if (rf_member_table_update_rings(table, now_ns()).is_changed) {
         publish_changes(table);
     }
-    if (churn.job == NULL && (churn.job = rf_ring_job_take(table, now_ns())) != NULL &&
-        pthread_create(&churn.job_thread, NULL, run_job, churn.job) != 0) {
+    if (churn.job == nullptr && (churn.job = rf_ring_job_take(table, now_ns())) != nullptr &&
+        pthread_create(&churn.job_thread, nullptr, run_job, churn.job) != 0) {
         fail("cannot start a job");
     }
 }
@@ -398,7 +398,7 @@ static void run_writer(struct rf_member_table *table, struct rf_random *random)
         }
         sleep_until_ns(tick_ns);
     }
-    if (churn.job != NULL) {
+    if (churn.job != nullptr) {
         end_job(table);
     }
 }
@@ -408,9 +408,9 @@ static void run_writer(struct rf_member_table *table, struct rf_random *random)
 static void run(void)
 {
     struct rf_random random = {churn.seed};
-    struct rf_error err = {0};
-    struct rf_member_table *table = NULL;
-    struct rf_catalog *first = NULL;
+    struct rf_error err = {};
+    struct rf_member_table *table = nullptr;
+    struct rf_catalog *first = nullptr;
     expect_success(rf_member_table_new(RF_PLACEMENT_SPEC(churn.placement), &table, &err), &err);
     if (churn.is_cached) { /* the writer polls, so it needs no eventfd */
         rf_member_table_cache_rings(table,
@@ -420,14 +420,14 @@ static void run(void)
     rf_publisher_init(&churn.publisher, &first->published);
     for (unsigned i = 0; i < churn.readers_count; i++) {
         churn.readers[i].seed = rf_random_next(&random);
-        if (pthread_create(&churn.readers[i].thread, NULL, run_reader, &churn.readers[i]) != 0) {
+        if (pthread_create(&churn.readers[i].thread, nullptr, run_reader, &churn.readers[i]) != 0) {
             fail("cannot start reader %u of %u", i + 1, churn.readers_count);
         }
     }
     run_writer(table, &random);
     atomic_store_explicit(&churn.is_over, true, memory_order_relaxed);
     for (unsigned i = 0; i < churn.readers_count; i++) {
-        (void)pthread_join(churn.readers[i].thread, NULL); /* they only end by returning */
+        (void)pthread_join(churn.readers[i].thread, nullptr); /* they only end by returning */
     }
     if (rf_publisher_reclaim(&churn.publisher)) {
         fail("%zu catalogs are not freed although no reader is left",
@@ -467,7 +467,7 @@ static void report(void)
 
 static uint64_t number_of(const char *option, const char *text, uint64_t max)
 {
-    char *end = NULL;
+    char *end = nullptr;
     const unsigned long long number = strtoull(text, &end, 10);
     if (*text < '0' || *text > '9' || *end != '\0' || number > max) {
         (void)fprintf(stderr, "churn: --%s '%s': allowed are numbers up to %llu\n", option, text,
@@ -480,21 +480,21 @@ static uint64_t number_of(const char *option, const char *text, uint64_t max)
 static void parse_options(int argc, char **argv)
 {
     static const struct option options[] = {
-        {"seconds", required_argument, NULL, 's'},
-        {"readers", required_argument, NULL, 'r'},
-        {"seed", required_argument, NULL, 'S'},
-        {"placement", required_argument, NULL, 'p'},
-        {"cache", no_argument, NULL, 'c'},
-        {"fault", no_argument, NULL, 'f'},
-        {NULL, 0, NULL, 0},
+        {"seconds", required_argument, nullptr, 's'},
+        {"readers", required_argument, nullptr, 'r'},
+        {"seed", required_argument, nullptr, 'S'},
+        {"placement", required_argument, nullptr, 'p'},
+        {"cache", no_argument, nullptr, 'c'},
+        {"fault", no_argument, nullptr, 'f'},
+        {nullptr, 0, nullptr, 0},
     };
     const long cores = sysconf(_SC_NPROCESSORS_ONLN);
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int option;
     churn.seconds = 30;
     churn.readers_count = cores < 1 ? 1 : cores > READERS_MAX ? READERS_MAX : (unsigned)cores;
     churn.seed = now_ns();
-    while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
+    while ((option = getopt_long(argc, argv, "", options, nullptr)) != -1) {
         switch (option) {
         case 's':
             churn.seconds = (unsigned)number_of("seconds", optarg, 86400);

@@ -117,7 +117,7 @@ static void *send_garbage(void *context)
         due -= (uint64_t)BATCH * 1000000;
         next = (next + BATCH) % POOL;
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct node node_of_ours(const char *name, const char *seed)
@@ -125,10 +125,10 @@ static struct node node_of_ours(const char *name, const char *seed)
     static const struct rf_gossip_key keys[] = {{key_bytes, sizeof(key_bytes) - 1}};
     struct rf_gossip_config *config = node_config(name);
     config->profile = RF_GOSSIP_LAN;
-    config->keys = is_keyed ? keys : NULL;
+    config->keys = is_keyed ? keys : nullptr;
     config->keys_count = is_keyed ? 1 : 0;
     config->seeds = &seed;
-    config->seeds_count = seed == NULL ? 0 : 1;
+    config->seeds_count = seed == nullptr ? 0 : 1;
     return node_start(config);
 }
 
@@ -150,7 +150,7 @@ static void cluster_start(struct cluster *cluster)
     char name[16];
     for (int i = 0; i < NODES; i++) {
         snprintf(name, sizeof(name), "node-%d", i);
-        cluster->nodes[i] = node_of_ours(name, i == 0 ? NULL : cluster->nodes[0].address);
+        cluster->nodes[i] = node_of_ours(name, i == 0 ? nullptr : cluster->nodes[0].address);
     }
     for (int i = 0; i < AGENTS; i++) {
         snprintf(name, sizeof(name), "agent-%d", i);
@@ -183,7 +183,7 @@ static void report(const struct cluster *cluster, const struct sender *sender, u
     uint64_t suspicions = 0;
     uint64_t refutations = 0;
     for (int i = 0; i < NODES; i++) {
-        struct rf_serf_stats stats = {0};
+        struct rf_serf_stats stats = {};
         assert_int_equal(rf_gossip_get_serf_stats(cluster->nodes[i].gossip, &stats), 0);
         suspicions += stats.swim.suspicions;
         refutations += stats.swim.refutations;
@@ -214,10 +214,10 @@ SCENARIO(nobody_is_declared_dead_under_garbage)
     assert_int_equal(connect(sender.fd, (struct sockaddr *)&sockaddr, size), 0);
     pthread_t thread;
     uint64_t start_ms = now_ms();
-    assert_int_equal(pthread_create(&thread, NULL, send_garbage, &sender), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, send_garbage, &sender), 0);
     sleep_ms(seconds * 1000);
     atomic_store(&sender.is_done, true);
-    pthread_join(thread, NULL);
+    pthread_join(thread, nullptr);
     uint64_t elapsed_ms = now_ms() - start_ms;
     close(sender.fd);
     report(&cluster, &sender, elapsed_ms);
@@ -242,8 +242,8 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {scenario_test(nobody_is_declared_dead_under_garbage)};
     fixture_need_serf();
-    seconds = argc > 1 ? (unsigned)strtoul(argv[1], NULL, 10) : seconds;
-    packets_per_second = argc > 2 ? (unsigned)strtoul(argv[2], NULL, 10) : packets_per_second;
+    seconds = argc > 1 ? (unsigned)strtoul(argv[1], nullptr, 10) : seconds;
+    packets_per_second = argc > 2 ? (unsigned)strtoul(argv[2], nullptr, 10) : packets_per_second;
     is_keyed = argc > 3;
     if (seconds < 1 || seconds > 86400 || packets_per_second < 1000 ||
         packets_per_second > 10000000) {
@@ -251,5 +251,5 @@ int main(int argc, char **argv)
                               "1000..10000000\n");
         return 2;
     }
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -70,7 +70,7 @@ static void check(const struct value *value)
 static void sleep_a_moment(void)
 {
     const struct timespec moment = {.tv_nsec = 10 * 1000 * 1000};
-    (void)nanosleep(&moment, NULL); /* early is harmless */
+    (void)nanosleep(&moment, nullptr); /* early is harmless */
 }
 
 static void *run_reader(void *unused)
@@ -79,7 +79,7 @@ static void *run_reader(void *unused)
     uint64_t count = 0;
     while (!atomic_load_explicit(&is_over, memory_order_relaxed)) {
         struct rf_hazard_record *line = rf_hazard_record_acquire(&hazard);
-        if (line == NULL) {
+        if (line == nullptr) {
             (void)fprintf(stderr, "hazard: no memory for a reader\n");
             _exit(1);
         }
@@ -95,7 +95,7 @@ static void *run_reader(void *unused)
         rf_hazard_record_release(line);
     }
     atomic_fetch_add(&sections_count, count);
-    return NULL;
+    return nullptr;
 }
 
 static struct value *take_free(uint64_t number)
@@ -119,9 +119,9 @@ static struct value *take_free(uint64_t number)
 
 static uint64_t run_writer(unsigned seconds)
 {
-    const time_t end = time(NULL) + (time_t)seconds;
+    const time_t end = time(nullptr) + (time_t)seconds;
     uint64_t count = 0;
-    while (time(NULL) < end) {
+    while (time(nullptr) < end) {
         for (int i = 0; i < 100; i++) {
             rf_hazard_publish(&hazard, &take_free(count++)->hazard);
         }
@@ -132,23 +132,23 @@ static uint64_t run_writer(unsigned seconds)
 int main(int argc, char **argv)
 {
     static const struct option options[] = {
-        {"seconds", required_argument, NULL, 's'},
-        {"readers", required_argument, NULL, 'r'},
-        {"fences", no_argument, NULL, 'F'},
-        {"fault", no_argument, NULL, 'f'},
-        {NULL, 0, NULL, 0},
+        {"seconds", required_argument, nullptr, 's'},
+        {"readers", required_argument, nullptr, 'r'},
+        {"fences", no_argument, nullptr, 'F'},
+        {"fault", no_argument, nullptr, 'f'},
+        {nullptr, 0, nullptr, 0},
     };
     unsigned seconds = 30;
     unsigned readers_count = 2;
     bool is_fenced = false;
     pthread_t threads[READERS_MAX];
-    for (int option; (option = getopt_long(argc, argv, "", options, NULL)) != -1;) {
+    for (int option; (option = getopt_long(argc, argv, "", options, nullptr)) != -1;) {
         switch (option) {
         case 's':
-            seconds = (unsigned)strtoul(optarg, NULL, 10);
+            seconds = (unsigned)strtoul(optarg, nullptr, 10);
             break;
         case 'r':
-            readers_count = (unsigned)strtoul(optarg, NULL, 10);
+            readers_count = (unsigned)strtoul(optarg, nullptr, 10);
             break;
         case 'F':
             is_fenced = true;
@@ -172,7 +172,7 @@ int main(int argc, char **argv)
         rf_hazard_force_fences(&hazard);
     }
     for (unsigned i = 0; i < readers_count; i++) {
-        if (pthread_create(&threads[i], NULL, run_reader, NULL) != 0) {
+        if (pthread_create(&threads[i], nullptr, run_reader, nullptr) != 0) {
             (void)fprintf(stderr, "hazard: cannot start reader %u of %u\n", i + 1, readers_count);
             _exit(1);
         }
@@ -180,7 +180,7 @@ int main(int argc, char **argv)
     const uint64_t published_count = run_writer(seconds);
     atomic_store(&is_over, true);
     for (unsigned i = 0; i < readers_count; i++) {
-        (void)pthread_join(threads[i], NULL); /* they only end by returning */
+        (void)pthread_join(threads[i], nullptr); /* they only end by returning */
     }
     rf_hazard_fini(&hazard);
     (void)printf("%llu publications, %llu sections, readers fence: %s\n",

@@ -47,10 +47,10 @@ static uint64_t now_ns(void)
 
 static struct regfast_client *client_new(void)
 {
-    struct regfast_client *client = NULL;
+    struct regfast_client *client = nullptr;
     const struct regfast_options options = {.size = sizeof(options),
                                             .call_timeout_ms = CALL_TIMEOUT_MS};
-    assert_int_equal(regfast_open(cluster_servers(), &options, &client, NULL, 0), 0);
+    assert_int_equal(regfast_open(cluster_servers(), &options, &client, nullptr, 0), 0);
     return client;
 }
 
@@ -134,8 +134,8 @@ static void read_answers(struct reader *reader, struct regfast_reader *local)
 static void *read_on(void *argument)
 {
     struct reader *reader = argument;
-    struct regfast_reader *local = NULL;
-    if (regfast_reader_new(reader->watch, &local, NULL, 0) < 0) {
+    struct regfast_reader *local = nullptr;
+    if (regfast_reader_new(reader->watch, &local, nullptr, 0) < 0) {
         abort(); /* a thread cannot fail the test */
     }
     while (atomic_load(&is_reading)) {
@@ -143,7 +143,7 @@ static void *read_on(void *argument)
         sleep_ms(READ_PAUSE_MS);
     }
     regfast_reader_free(local);
-    return NULL;
+    return nullptr;
 }
 
 static struct rf_histogram *histogram_new(void)
@@ -163,7 +163,7 @@ static void readers_begin(struct reader readers[READERS], struct regfast_watch *
         for (int state = 0; state < STATES_COUNT; state++) {
             readers[i].ages[state] = histogram_new();
         }
-        assert_int_equal(pthread_create(&readers[i].thread, NULL, read_on, &readers[i]), 0);
+        assert_int_equal(pthread_create(&readers[i].thread, nullptr, read_on, &readers[i]), 0);
     }
 }
 
@@ -172,7 +172,7 @@ static void readers_end(struct reader readers[READERS])
 {
     atomic_store(&is_reading, false);
     for (int i = 0; i < READERS; i++) {
-        assert_int_equal(pthread_join(readers[i].thread, NULL), 0);
+        assert_int_equal(pthread_join(readers[i].thread, nullptr), 0);
         for (int state = 0; state < STATES_COUNT && i > 0; state++) {
             rf_histogram_merge(readers[0].ages[state], readers[i].ages[state]);
             free(readers[i].ages[state]);
@@ -249,16 +249,16 @@ SCENARIO(every_local_answer_is_what_a_registry_answered)
 {
     static struct reader readers[READERS];
     struct rf_random random = {.state = now_ns()};
-    struct regfast_client *client = NULL;
-    struct regfast_watch *watch = NULL;
+    struct regfast_client *client = nullptr;
+    struct regfast_watch *watch = nullptr;
     char error[REGFAST_ERROR_SIZE] = "";
     uint64_t disturbances = 0;
     printf("lookups: local: seed %llu\n", (unsigned long long)random.state);
     cluster_start(registry_program);
     oracle_begin();
     const struct regfast_options options = {.size = sizeof(options), .background = 1};
-    assert_int_equal(regfast_open(cluster_servers(), &options, &client, NULL, 0), 0);
-    assert_int_equal(regfast_watch(client, GROUP, &watch, NULL, 0), 0);
+    assert_int_equal(regfast_open(cluster_servers(), &options, &client, nullptr, 0), 0);
+    assert_int_equal(regfast_watch(client, GROUP, &watch, nullptr, 0), 0);
     if (regfast_watch_wait(watch, 0, EQUAL_MS_MAX, error, sizeof(error)) < 0) {
         fail_msg("%s", error);
     }
@@ -357,16 +357,17 @@ static void *stream_run(void *argument)
     const uint64_t begun_ns = now_ns();
     while (!atomic_load(&stream->is_stopping) || stream->under_way > 0) {
         const uint64_t due = (now_ns() - begun_ns) / 1000 * rate / 1000000;
-        while (!atomic_load(&stream->is_stopping) && stream->asked < due && stream->free != NULL) {
+        while (!atomic_load(&stream->is_stopping) && stream->asked < due &&
+               stream->free != nullptr) {
             stream_ask(stream);
         }
-        (void)regfast_process(stream->client, NULL, 0);
+        (void)regfast_process(stream->client, nullptr, 0);
         stream_take(stream);
         const int timeout_ms = regfast_timeout_ms(stream->client);
         struct pollfd fd = {.fd = regfast_fd(stream->client), .events = POLLIN};
         (void)poll(&fd, 1, timeout_ms == 0 ? 0 : 1);
     }
-    return NULL;
+    return nullptr;
 }
 
 static void stream_begin(struct stream *stream)
@@ -379,7 +380,7 @@ static void stream_begin(struct stream *stream)
         stream->lookups[i].next = stream->free;
         stream->free = &stream->lookups[i];
     }
-    assert_int_equal(pthread_create(&stream->thread, NULL, stream_run, stream), 0);
+    assert_int_equal(pthread_create(&stream->thread, nullptr, stream_run, stream), 0);
 }
 
 SCENARIO(a_rolling_restart_loses_no_lookup)
@@ -401,7 +402,7 @@ SCENARIO(a_rolling_restart_loses_no_lookup)
     }
     const uint64_t elapsed_ms = now_ms() - begun_ms;
     atomic_store(&stream.is_stopping, true);
-    assert_int_equal(pthread_join(stream.thread, NULL), 0);
+    assert_int_equal(pthread_join(stream.thread, nullptr), 0);
     printf("lookups: rolling: %llu ms, %llu restarts; asked %llu (%llu/s), answered %llu, lost "
            "%llu; p50 %.2f ms, p99.9 %.1f ms, max %.1f ms; under way at most %llu\n",
            (unsigned long long)elapsed_ms, (unsigned long long)restarts,
@@ -462,9 +463,9 @@ int main(int argc, char **argv)
     const struct CMUnitTest rolling[] = {scenario_test(a_rolling_restart_loses_no_lookup)};
     const struct CMUnitTest killed[] = {
         scenario_test(the_call_after_a_kill_succeeds_within_its_timeout)};
-    seconds = argc > 3 ? (unsigned)strtoul(argv[2], NULL, 10) : 0;
-    registry_program = argc > 3 ? argv[3] : NULL;
-    rate = argc > 4 ? (unsigned)strtoul(argv[4], NULL, 10) : rate;
+    seconds = argc > 3 ? (unsigned)strtoul(argv[2], nullptr, 10) : 0;
+    registry_program = argc > 3 ? argv[3] : nullptr;
+    rate = argc > 4 ? (unsigned)strtoul(argv[4], nullptr, 10) : rate;
     if (seconds < 1 || seconds > 86400 || rate < 1 || rate > 100000 || argc > 5) {
         (void)fprintf(stderr,
                       "usage: lookups local|rolling|killed SECONDS REGISTRY [RATE], 1..86400, "
@@ -472,8 +473,8 @@ int main(int argc, char **argv)
         return 2;
     }
     if (strcmp(argv[1], "local") == 0) {
-        return cmocka_run_group_tests(local, NULL, NULL);
+        return cmocka_run_group_tests(local, nullptr, nullptr);
     }
-    return strcmp(argv[1], "rolling") == 0 ? cmocka_run_group_tests(rolling, NULL, NULL)
-                                           : cmocka_run_group_tests(killed, NULL, NULL);
+    return strcmp(argv[1], "rolling") == 0 ? cmocka_run_group_tests(rolling, nullptr, nullptr)
+                                           : cmocka_run_group_tests(killed, nullptr, nullptr);
 }

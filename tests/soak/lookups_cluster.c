@@ -115,9 +115,9 @@ void registry_stop(int registry)
 /* What it says of the group now; all 0: nothing. Names are not in it. */
 static struct regfast_group group_at(int registry)
 {
-    struct regfast_group_list *list = NULL;
-    struct regfast_group group = {0};
-    if (regfast_groups(registries[registry].client, &list, NULL, 0) < 0) {
+    struct regfast_group_list *list = nullptr;
+    struct regfast_group group = {};
+    if (regfast_groups(registries[registry].client, &list, nullptr, 0) < 0) {
         return group;
     }
     for (size_t i = 0; i < list->count; i++) {
@@ -125,7 +125,7 @@ static struct regfast_group group_at(int registry)
             group = *list->groups[i];
         }
     }
-    group.name = NULL;
+    group.name = nullptr;
     regfast_group_list_free(list);
     return group;
 }
@@ -139,7 +139,7 @@ void registry_wait(int registry)
 {
     size_t there = 0;
     for (int i = 0; i < MEMBERS; i++) {
-        there += members[i].registration != NULL;
+        there += members[i].registration != nullptr;
     }
     assert_within_ms(KNOWN_MS, group_at(registry).in_ring_count == there);
 }
@@ -148,9 +148,9 @@ void registry_wait(int registry)
 
 int member_of(const char *id)
 {
-    char *end = NULL;
+    char *end = nullptr;
     const long number = strncmp(id, "m-", 2) == 0 ? strtol(id + 2, &end, 10) : -1;
-    return end != NULL && *end == '\0' && number >= 0 && number < MEMBERS ? (int)number : -1;
+    return end != nullptr && *end == '\0' && number >= 0 && number < MEMBERS ? (int)number : -1;
 }
 
 void member_text(int member, char ret_id[32], char ret_addr[32])
@@ -185,10 +185,10 @@ static void member_begin(int index)
 static void member_end(int index, bool leaves)
 {
     if (leaves) {
-        (void)regfast_leave(members[index].registration, LEAVE_TIMEOUT_MS, NULL, 0);
+        (void)regfast_leave(members[index].registration, LEAVE_TIMEOUT_MS, nullptr, 0);
     }
     regfast_registration_free(members[index].registration);
-    members[index].registration = NULL;
+    members[index].registration = nullptr;
 }
 
 /* ---- churn ---- */
@@ -202,7 +202,7 @@ static void *churn(void *argument)
         const int index = which + CHURNERS * (int)rf_random_below(&random, MEMBERS / CHURNERS);
         struct member *member = &members[index];
         atomic_fetch_add(&changes_count, 1);
-        switch (member->registration == NULL ? 0 : 1 + rf_random_below(&random, 6)) {
+        switch (member->registration == nullptr ? 0 : 1 + rf_random_below(&random, 6)) {
         case 0:
             member_begin(index);
             break;
@@ -213,21 +213,21 @@ static void *churn(void *argument)
             member_end(index, false);
             break;
         case 3:
-            (void)regfast_drain_and_leave(member->registration, 200, LEAVE_TIMEOUT_MS, NULL, 0);
+            (void)regfast_drain_and_leave(member->registration, 200, LEAVE_TIMEOUT_MS, nullptr, 0);
             member_end(index, false);
             break;
         default:
             (void)regfast_set_weight(member->registration,
-                                     50 + (uint32_t)rf_random_below(&random, 100), NULL, 0);
+                                     50 + (uint32_t)rf_random_below(&random, 100), nullptr, 0);
         }
         sleep_ms((unsigned)rf_random_below(&random, 1000));
     }
     for (int index = which; index < MEMBERS; index += CHURNERS) {
-        if (members[index].registration == NULL) {
+        if (members[index].registration == nullptr) {
             member_begin(index);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void churn_begin(uint64_t seed)
@@ -235,7 +235,7 @@ void churn_begin(uint64_t seed)
     churn_seed = seed;
     atomic_store(&is_churning, true);
     for (int i = 0; i < CHURNERS; i++) {
-        assert_int_equal(pthread_create(&churners[i], NULL, churn, (void *)(intptr_t)i), 0);
+        assert_int_equal(pthread_create(&churners[i], nullptr, churn, (void *)(intptr_t)i), 0);
     }
 }
 
@@ -243,7 +243,7 @@ void churn_end(void)
 {
     atomic_store(&is_churning, false);
     for (int i = 0; i < CHURNERS; i++) {
-        assert_int_equal(pthread_join(churners[i], NULL), 0);
+        assert_int_equal(pthread_join(churners[i], nullptr), 0);
     }
 }
 
@@ -275,8 +275,8 @@ void cluster_start(const char *registry_program)
     const struct regfast_options options = {.size = sizeof(options), .no_discovery = 1};
     for (int i = 0; i < REGISTRIES; i++) {
         registry_begin(i);
-        assert_int_equal(regfast_open(registries[i].addr, &options, &registries[i].client, NULL, 0),
-                         0);
+        assert_int_equal(
+            regfast_open(registries[i].addr, &options, &registries[i].client, nullptr, 0), 0);
     }
     for (int i = 0; i < MEMBERS; i++) {
         (void)snprintf(members[i].bind, sizeof(members[i].bind), "%s:%u", fixture_host(),

@@ -85,16 +85,16 @@ static void keep(int index, int run, const struct regfast_member_list *list)
 static void *read_members(void *argument)
 {
     const int index = (int)(intptr_t)argument;
-    struct regfast_client *client = NULL;
+    struct regfast_client *client = nullptr;
     const struct regfast_options options = {
         .size = sizeof(options), .call_timeout_ms = READ_TIMEOUT_MS, .no_discovery = 1};
-    if (regfast_open(registry_server(index), &options, &client, NULL, 0) < 0) {
+    if (regfast_open(registry_server(index), &options, &client, nullptr, 0) < 0) {
         abort(); /* a thread cannot fail the test */
     }
     while (!atomic_load(&is_ending)) {
-        struct regfast_member_list *list = NULL;
+        struct regfast_member_list *list = nullptr;
         const int run = registry_run_at(index, now_ms());
-        if (regfast_members(client, GROUP, &list, NULL, 0) == 0) {
+        if (regfast_members(client, GROUP, &list, nullptr, 0) == 0) {
             if (registry_run_at(index, now_ms()) == run) {
                 keep(index, run, list);
             }
@@ -103,7 +103,7 @@ static void *read_members(void *argument)
         sleep_ms(READ_PAUSE_MS);
     }
     regfast_close(client);
-    return NULL;
+    return nullptr;
 }
 
 /* ---- answers ---- */
@@ -139,7 +139,7 @@ static struct rf_ring *ring_of(const struct known *known, uint8_t ret_members[ME
     static char ids[MEMBERS][32];
     char addr[32];
     struct rf_ring_member members[MEMBERS];
-    struct rf_ring *ring = NULL;
+    struct rf_ring *ring = nullptr;
     size_t count = 0;
     for (int i = 0; i < MEMBERS; i++) {
         if (known->replicas[i] > 0) {
@@ -149,8 +149,8 @@ static struct rf_ring *ring_of(const struct known *known, uint8_t ret_members[ME
                 .id = ids[i], .replicas = rf_v2_points_count(known->replicas[i])};
         }
     }
-    if (count == 0 || rf_ring_build(RF_PLACEMENT_V2, members, count, &ring, NULL) < 0) {
-        return NULL;
+    if (count == 0 || rf_ring_build(RF_PLACEMENT_V2, members, count, &ring, nullptr) < 0) {
+        return nullptr;
     }
     return ring;
 }
@@ -162,7 +162,7 @@ static size_t first_wrong(const struct answers *answers, const struct known *kno
     static struct known kept; /* most answers are of the version of those before */
     static struct rf_ring *ring;
     static uint8_t members[MEMBERS];
-    if (ring == NULL || kept.registry != known->registry || kept.run != known->run ||
+    if (ring == nullptr || kept.registry != known->registry || kept.run != known->run ||
         kept.version != known->version) {
         rf_ring_free(ring);
         ring = ring_of(known, members);
@@ -170,7 +170,7 @@ static size_t first_wrong(const struct answers *answers, const struct known *kno
     }
     for (size_t i = 0; i < ANSWERS_MAX; i++) {
         const uint64_t key = answers->first_key + i;
-        *ret_right = ring == NULL
+        *ret_right = ring == nullptr
                          ? MEMBERS
                          : members[rf_ring_owner(
                                ring, rf_placement_hash(RF_PLACEMENT_V2, &key, sizeof(key)))];
@@ -236,7 +236,7 @@ static void *check_waiting(void *argument)
             check(&answers);
         }
         if (is_last) {
-            return NULL;
+            return nullptr;
         }
         sleep_ms(READ_PAUSE_MS);
     }
@@ -263,22 +263,22 @@ void oracle_check(const struct answers *answers)
 
 void oracle_begin(void)
 {
-    assert_int_equal(pthread_mutex_init(&waiting.mutex, NULL), 0);
+    assert_int_equal(pthread_mutex_init(&waiting.mutex, nullptr), 0);
     for (int i = 0; i < REGISTRIES; i++) {
-        assert_int_equal(pthread_mutex_init(&registries[i].mutex, NULL), 0);
+        assert_int_equal(pthread_mutex_init(&registries[i].mutex, nullptr), 0);
         assert_int_equal(
-            pthread_create(&registries[i].thread, NULL, read_members, (void *)(intptr_t)i), 0);
+            pthread_create(&registries[i].thread, nullptr, read_members, (void *)(intptr_t)i), 0);
     }
-    assert_int_equal(pthread_create(&waiting.thread, NULL, check_waiting, NULL), 0);
+    assert_int_equal(pthread_create(&waiting.thread, nullptr, check_waiting, nullptr), 0);
 }
 
 struct oracle_counts oracle_end(void)
 {
     sleep_ms(TIMEOUT_MS);
     atomic_store(&is_ending, true);
-    assert_int_equal(pthread_join(waiting.thread, NULL), 0);
+    assert_int_equal(pthread_join(waiting.thread, nullptr), 0);
     for (int i = 0; i < REGISTRIES; i++) {
-        assert_int_equal(pthread_join(registries[i].thread, NULL), 0);
+        assert_int_equal(pthread_join(registries[i].thread, nullptr), 0);
         counts.versions += registries[i].known_count;
     }
     return counts;

@@ -46,7 +46,7 @@ static void *produce(void *argument)
         }
     }
     atomic_store(&relay.is_over, true);
-    return NULL;
+    return nullptr;
 }
 
 static bool consume(void)
@@ -55,7 +55,7 @@ static bool consume(void)
     while (expected < relay.count) {
         const bool is_over = atomic_load(&relay.is_over); /* before looking for what came last */
         const struct item *item = rf_queue_pop(relay.queue);
-        if (item == NULL) {
+        if (item == nullptr) {
             if (is_over) {
                 (void)fprintf(stderr, "queue_relay: item %llu of %llu never came\n",
                               (unsigned long long)expected, (unsigned long long)relay.count);
@@ -76,18 +76,18 @@ static bool consume(void)
 
 int main(int argc, char **argv)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     pthread_t producer;
-    relay.count = argc > 1 ? strtoull(argv[1], NULL, 10) : 500000;
+    relay.count = argc > 1 ? strtoull(argv[1], nullptr, 10) : 500000;
     if (rf_queue_new(CAPACITY, &relay.queue, &err) != 0 ||
-        pthread_create(&producer, NULL, produce, NULL) != 0) {
+        pthread_create(&producer, nullptr, produce, nullptr) != 0) {
         (void)fprintf(stderr, "queue_relay: cannot start: %s\n", err.text);
         return 1;
     }
     if (!consume()) {
         return 1; /* the producer may wait for ever: the process ends under it */
     }
-    (void)pthread_join(producer, NULL); /* it only ends by returning */
+    (void)pthread_join(producer, nullptr); /* it only ends by returning */
     (void)printf("%llu items, %llu refused pushes\n", (unsigned long long)relay.count,
                  (unsigned long long)relay.refusals_count);
     rf_queue_free(relay.queue);

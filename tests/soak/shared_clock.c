@@ -16,8 +16,8 @@ static _Atomic(time_t) *seconds;
 __attribute__((constructor)) static void map_clock(void)
 {
     const char *path = getenv("SHARED_CLOCK");
-    const int fd = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
-    seconds = mmap(NULL, sizeof(*seconds), PROT_READ, MAP_SHARED, fd, 0);
+    const int fd = path == nullptr ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+    seconds = mmap(nullptr, sizeof(*seconds), PROT_READ, MAP_SHARED, fd, 0);
     if (seconds == MAP_FAILED) {
         errx(1, "SHARED_CLOCK must name a readable file");
     }
@@ -27,7 +27,7 @@ __attribute__((constructor)) static void map_clock(void)
 __attribute__((visibility("default"))) time_t time(time_t *timer)
 {
     const time_t now = atomic_load(seconds);
-    if (timer != NULL) {
+    if (timer != nullptr) {
         *timer = now;
     }
     return now;

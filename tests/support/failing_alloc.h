@@ -32,22 +32,22 @@ static bool failing_alloc_is_now(void)
 
 void *__wrap_malloc(size_t size)
 {
-    return failing_alloc_is_now() ? NULL : __real_malloc(size);
+    return failing_alloc_is_now() ? nullptr : __real_malloc(size);
 }
 
 void *__wrap_calloc(size_t count, size_t size)
 {
-    return failing_alloc_is_now() ? NULL : __real_calloc(count, size);
+    return failing_alloc_is_now() ? nullptr : __real_calloc(count, size);
 }
 
 void *__wrap_realloc(void *pointer, size_t size)
 {
-    return failing_alloc_is_now() ? NULL : __real_realloc(pointer, size);
+    return failing_alloc_is_now() ? nullptr : __real_realloc(pointer, size);
 }
 
 void *__wrap_aligned_alloc(size_t alignment, size_t size)
 {
-    return failing_alloc_is_now() ? NULL : __real_aligned_alloc(alignment, size);
+    return failing_alloc_is_now() ? nullptr : __real_aligned_alloc(alignment, size);
 }
 
 int __wrap_posix_memalign(void **ret, size_t alignment, size_t size)

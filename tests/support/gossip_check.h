@@ -13,7 +13,7 @@
 /* Asserts that list, names and counts agree. O(n). */
 static inline void rf_node_table_check(const struct rf_node_table *table)
 {
-    size_t state_counts[4] = {0};
+    size_t state_counts[4] = {};
     RF_ASSERT(table->count <= table->capacity && table->count <= table->count_max);
     RF_ASSERT(table->names.table.count == table->count);
     RF_ASSERT(table->addresses.table.count == table->count);
@@ -21,9 +21,9 @@ static inline void rf_node_table_check(const struct rf_node_table *table)
         const struct rf_node *node = table->list[i];
         RF_ASSERT(node->list_index == i);
         RF_ASSERT(rf_node_table_find(table, node->link.name) == node);
-        RF_ASSERT(rf_node_table_at(table, &node->address, NULL) != NULL);
-        RF_ASSERT((node->suspicion != NULL) == (node->state == RF_NODE_SUSPECT));
-        RF_ASSERT((node->meta != NULL) == (node->meta_size > 0));
+        RF_ASSERT(rf_node_table_at(table, &node->address, nullptr) != nullptr);
+        RF_ASSERT((node->suspicion != nullptr) == (node->state == RF_NODE_SUSPECT));
+        RF_ASSERT((node->meta != nullptr) == (node->meta_size > 0));
         state_counts[node->state]++;
     }
     RF_ASSERT(memcmp(state_counts, table->state_counts, sizeof(state_counts)) == 0);
@@ -34,7 +34,7 @@ static inline void rf_suspects_check(const struct rf_suspects *suspects)
 {
     for (size_t i = 0; i < suspects->count; i++) {
         const struct rf_node *node = suspects->list[i];
-        RF_ASSERT(node->suspicion != NULL && node->suspicion->heap_index == i);
+        RF_ASSERT(node->suspicion != nullptr && node->suspicion->heap_index == i);
         RF_ASSERT(i == 0 || node->suspicion->deadline_ns >=
                                 suspects->list[(i - 1) / 2]->suspicion->deadline_ns);
     }
@@ -85,14 +85,14 @@ static inline void rf_swim_check(const struct rf_swim *swim)
 
 static inline void rf_serf_members_check(const struct rf_serf *serf)
 {
-    size_t counts[5] = {0};
+    size_t counts[5] = {};
     RF_ASSERT(serf->members.table.count <= serf->config.members_max);
     RF_ASSERT(serf->intents.table.count <= serf->config.intents_max);
     for (size_t i = 0; i < serf->members.table.count; i++) {
         const struct rf_member_entry *member = serf->members_list[i];
         RF_ASSERT(member->list_index == i);
         RF_ASSERT(rf_serf_member(serf, member->link.name) == member);
-        RF_ASSERT(rf_name_table_find(&serf->intents, member->link.name) == NULL);
+        RF_ASSERT(rf_name_table_find(&serf->intents, member->link.name) == nullptr);
         RF_ASSERT(member->status_ltime == 0 || member->status_ltime <= serf->member_time);
         RF_ASSERT(!member->is_old || !rf_member_entry_is_live(member));
         counts[member->status]++;
@@ -105,17 +105,17 @@ static inline void rf_serf_previous_check(const struct rf_serf *serf)
 {
     rf_previous_nodes_check(&serf->previous);
     for (size_t i = 0; i < serf->previous.count; i++) {
-        RF_ASSERT(rf_serf_member(serf, serf->previous.list[i]->link.name) == NULL);
+        RF_ASSERT(rf_serf_member(serf, serf->previous.list[i]->link.name) == nullptr);
     }
 }
 
 static inline void rf_serf_events_check(const struct rf_serf *serf)
 {
     size_t bytes = 0;
-    for (size_t i = 0; i < RF_SERF_EVENT_SLOTS && serf->event_slots != NULL; i++) {
+    for (size_t i = 0; i < RF_SERF_EVENT_SLOTS && serf->event_slots != nullptr; i++) {
         const struct rf_event_slot *slot = &serf->event_slots[i];
         uint32_t count = 0;
-        for (const struct rf_event *event = slot->first; event != NULL; event = event->next) {
+        for (const struct rf_event *event = slot->first; event != nullptr; event = event->next) {
             bytes += sizeof(*event) + event->name_size + event->payload_size;
             count++;
         }
@@ -125,7 +125,7 @@ static inline void rf_serf_events_check(const struct rf_serf *serf)
     }
     RF_ASSERT(bytes == serf->event_bytes);
     RF_ASSERT(bytes <= RF_SERF_EVENT_BYTES_MAX);
-    for (size_t i = 0; i < RF_SERF_EVENT_SLOTS && serf->query_slots != NULL; i++) {
+    for (size_t i = 0; i < RF_SERF_EVENT_SLOTS && serf->query_slots != nullptr; i++) {
         RF_ASSERT(serf->query_slots[i].count <= RF_SERF_SLOT_EVENTS_MAX);
     }
 }
@@ -134,7 +134,7 @@ static inline void rf_serf_own_queries_check(const struct rf_serf *serf)
 {
     for (size_t i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
         const struct rf_own_query *own_query = &serf->own_queries[i];
-        RF_ASSERT((own_query->responders != NULL) == (own_query->id != 0));
+        RF_ASSERT((own_query->responders != nullptr) == (own_query->id != 0));
         RF_ASSERT(own_query->id <= serf->own_query_id);
         RF_ASSERT(2 * own_query->responders_count <= own_query->responders_capacity);
         RF_ASSERT(own_query->answers_count <= own_query->responders_count);
@@ -150,7 +150,7 @@ static inline void rf_serf_check(const struct rf_serf *serf)
     rf_serf_events_check(serf);
     rf_serf_own_queries_check(serf);
     RF_ASSERT(serf->swim->events.count == 0);
-    RF_ASSERT((serf->conflict.voters != NULL) == serf->conflict.is_voting);
+    RF_ASSERT((serf->conflict.voters != nullptr) == serf->conflict.is_voting);
     RF_ASSERT((rf_swim_self(serf->swim)->state == RF_NODE_LEFT) ==
               (serf->leave_step >= RF_LEAVE_SWIM));
 }

@@ -86,7 +86,7 @@ static const char *check_vsn(const struct record *record)
     if (v[0] > ours[2] || ours[2] > v[1] || v[3] > ours[5] || ours[5] > v[4]) {
         return "versions are compatible with ours";
     }
-    return NULL;
+    return nullptr;
 }
 
 static const char *check_incarnation(const struct record *record)
@@ -95,14 +95,14 @@ static const char *check_incarnation(const struct record *record)
     if (!field_uint(record, "Incarnation", &incarnation) || incarnation > UINT32_MAX) {
         return "the incarnation has 32 bits";
     }
-    return incarnation > INCARNATION_MAX ? "the incarnation is within its limit" : NULL;
+    return incarnation > INCARNATION_MAX ? "the incarnation is within its limit" : nullptr;
 }
 
 static const char *check_address(struct message_rules_view *view, struct rf_slice name,
                                  const struct rf_address *address)
 {
-    if (view == NULL) {
-        return NULL;
+    if (view == nullptr) {
+        return nullptr;
     }
     uint64_t hash = rf_name_hash(1, name);
     size_t i = 0;
@@ -118,10 +118,10 @@ static const char *check_address(struct message_rules_view *view, struct rf_slic
     } else if (view->count < MESSAGE_RULES_NAMES_MAX) {
         view->names[view->count++] = hash;
     } else {
-        return NULL;
+        return nullptr;
     }
     view->addresses[i] = *address;
-    return NULL;
+    return nullptr;
 }
 
 /* An alive message, or a node of a push/pull: `name_field` is what it calls the name. */
@@ -130,7 +130,7 @@ static const char *check_node(struct message_rules_view *view, const struct reco
 {
     struct rf_slice name;
     struct rf_slice ip;
-    struct rf_slice meta = {0};
+    struct rf_slice meta = {};
     uint64_t port;
     if (!field_raw(record, name_field, &name) || name.size == 0) {
         return "a node has a name";
@@ -147,8 +147,8 @@ static const char *check_node(struct message_rules_view *view, const struct reco
         address.ip[i] = ip.data[i];
     }
     const char *reason = check_vsn(record);
-    reason = reason == NULL ? check_incarnation(record) : reason;
-    return reason == NULL ? check_address(view, name, &address) : reason;
+    reason = reason == nullptr ? check_incarnation(record) : reason;
+    return reason == nullptr ? check_address(view, name, &address) : reason;
 }
 
 static const char *check_accusation(const struct record *record)
@@ -177,7 +177,7 @@ static const char *check_query(const struct rf_serf_query *query)
             return "a change of keys has a payload";
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static const char *check_serf(struct rf_slice bytes)
@@ -191,7 +191,7 @@ static const char *check_serf(struct rf_slice bytes)
     case RF_SERF_JOIN:
     case RF_SERF_USER_EVENT:
     case RF_SERF_QUERY_RESPONSE:
-        return NULL;
+        return nullptr;
     case RF_SERF_QUERY:
         return check_query(&message.query);
     case RF_SERF_RELAY:
@@ -220,12 +220,12 @@ static const char *check_compound(struct message_rules_view *view, struct rf_sli
             return "each part of a compound is present";
         }
         const char *reason = check_part(view, rf_slice(message.data + at, size), depth + 1);
-        if (reason != NULL) {
+        if (reason != nullptr) {
             return reason;
         }
         at += size;
     }
-    return at == message.size ? NULL : "a compound ends with its last part";
+    return at == message.size ? nullptr : "a compound ends with its last part";
 }
 
 static const char *check_part(struct message_rules_view *view, struct rf_slice message, int depth)
@@ -249,7 +249,7 @@ static const char *check_part(struct message_rules_view *view, struct rf_slice m
     case RF_MESSAGE_INDIRECT_PING:
     case RF_MESSAGE_ACK:
     case RF_MESSAGE_NACK:
-        return NULL;
+        return nullptr;
     case RF_MESSAGE_SUSPECT:
     case RF_MESSAGE_DEAD:
         return check_accusation(&record);
@@ -271,13 +271,13 @@ static const char *check_user_state(struct rf_slice state)
 {
     struct record record;
     if (state.size == 0) {
-        return NULL;
+        return nullptr;
     }
     if (state.data[0] != RF_SERF_PUSH_PULL || !record_open(rf_slice_after(state, 1), &record) ||
         1 + record.end != state.size) {
         return "the user state is Serf's";
     }
-    return NULL;
+    return nullptr;
 }
 
 static const char *check_push_pull(struct message_rules_view *view, struct rf_slice message)
@@ -298,7 +298,7 @@ static const char *check_push_pull(struct message_rules_view *view, struct rf_sl
             return "a push/pull has as many nodes as its header says";
         }
         const char *reason = check_node(view, &node, "Name");
-        if (reason != NULL) {
+        if (reason != nullptr) {
             return reason;
         }
         if (!field_uint(&node, "State", &state) || state > RF_NODE_LEFT) {
@@ -322,7 +322,7 @@ const char *message_rules_check_stream(struct message_rules_view *view, struct r
     case RF_MESSAGE_PING:
     case RF_MESSAGE_ACK:
     case RF_MESSAGE_ERR:
-        return record_open(rf_slice_after(message, 1), &record) ? NULL : "a message is a map";
+        return record_open(rf_slice_after(message, 1), &record) ? nullptr : "a message is a map";
     default:
         return "a stream has a type for streams";
     }
@@ -332,7 +332,7 @@ const char *message_rules_check_stream(struct message_rules_view *view, struct r
 
 static void abort_if_broken(const char *reason, const uint8_t *bytes, size_t size)
 {
-    if (reason == NULL) {
+    if (reason == nullptr) {
         return;
     }
     (void)fprintf(stderr, "a message breaks the rule \"%s\":", reason);

@@ -11,14 +11,14 @@ static struct rf_member_table *table;
 static inline int member_table_set_up(void **state)
 {
     (void)state;
-    return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL);
+    return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr);
 }
 
 static inline int member_table_tear_down(void **state)
 {
     (void)state;
     rf_member_table_free(table);
-    table = NULL;
+    table = nullptr;
     return 0;
 }
 
@@ -28,8 +28,8 @@ static inline int member_table_tear_down(void **state)
 /* The next catalog: something must have changed. The caller frees it. */
 static inline struct rf_catalog *commit(void)
 {
-    struct rf_catalog *catalog = NULL;
-    struct rf_error err = {0};
+    struct rf_catalog *catalog = nullptr;
+    struct rf_error err = {};
     if (rf_member_table_commit(table, &catalog, &err) != 0) {
         fail_msg("%s", err.text);
     }

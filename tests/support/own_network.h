@@ -22,9 +22,9 @@
  * permitted. */
 static inline void own_network_enter(char **argv)
 {
-    if (getenv(IN_NAMESPACE) == NULL && system("unshare -rn true 2>/dev/null") == 0) {
+    if (getenv(IN_NAMESPACE) == nullptr && system("unshare -rn true 2>/dev/null") == 0) {
         (void)setenv(IN_NAMESPACE, "1", 1);
-        (void)execlp("unshare", "unshare", "-rn", argv[0], (char *)NULL);
+        (void)execlp("unshare", "unshare", "-rn", argv[0], (char *)nullptr);
     }
 }
 
@@ -33,7 +33,7 @@ static inline void network(const char *commands)
 {
     char line[1024];
     (void)snprintf(line, sizeof(line), "%s true", commands);
-    if (getenv(IN_NAMESPACE) == NULL || system(line) != 0) {
+    if (getenv(IN_NAMESPACE) == nullptr || system(line) != 0) {
         print_message("skipped: no network namespace, or no such devices in it\n");
         skip();
     }
@@ -43,7 +43,7 @@ static inline void network(const char *commands)
 static inline int own_network_clear(void **state)
 {
     (void)state;
-    return getenv(IN_NAMESPACE) == NULL ? 0
-                                        : system("for d in docker0 eth0; do ip link del $d "
-                                                 "2>/dev/null; done; ip link set lo up");
+    return getenv(IN_NAMESPACE) == nullptr ? 0
+                                           : system("for d in docker0 eth0; do ip link del $d "
+                                                    "2>/dev/null; done; ip link set lo up");
 }

@@ -17,7 +17,7 @@ static inline uint16_t ring_slot_of(const struct rf_ring *ring, const char *id)
 {
     for (size_t slot = 0; slot < rf_ring_slots_count(ring); slot++) {
         const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
-        if (member != NULL && strcmp(member->id, id) == 0) {
+        if (member != nullptr && strcmp(member->id, id) == 0) {
             return (uint16_t)slot;
         }
     }
@@ -28,10 +28,10 @@ static inline uint16_t ring_slot_of(const struct rf_ring *ring, const char *id)
 static inline void ring_change(struct rf_ring **ring, const uint16_t *removed, size_t removed_count,
                                const struct rf_ring_member *added, size_t added_count)
 {
-    struct rf_ring *next = NULL;
+    struct rf_ring *next = nullptr;
     uint16_t *slots = calloc(added_count + 1, sizeof(slots[0]));
     const int code =
-        rf_ring_patch(*ring, removed, removed_count, added, added_count, slots, &next, NULL);
+        rf_ring_patch(*ring, removed, removed_count, added, added_count, slots, &next, nullptr);
     free(slots);
     assert_true(code == 0 || code == -EAGAIN);
     if (code == 0 && !rf_ring_wants_rebuild(next)) {
@@ -43,9 +43,9 @@ static inline void ring_change(struct rf_ring **ring, const uint16_t *removed, s
         for (size_t slot = 0; slot < slots_count; slot++) {
             const struct rf_ring_member *member = rf_ring_member(*ring, (uint16_t)slot);
             for (size_t i = 0; i < removed_count; i++) {
-                member = removed[i] == slot ? NULL : member;
+                member = removed[i] == slot ? nullptr : member;
             }
-            if (member != NULL) {
+            if (member != nullptr) {
                 all[count++] = *member;
             }
         }
@@ -53,7 +53,7 @@ static inline void ring_change(struct rf_ring **ring, const uint16_t *removed, s
             all[count++] = added[i];
         }
         rf_ring_free(next);
-        assert_int_equal(rf_ring_build(rf_ring_placement(*ring), all, count, &next, NULL), 0);
+        assert_int_equal(rf_ring_build(rf_ring_placement(*ring), all, count, &next, nullptr), 0);
         free(all);
     }
     rf_ring_free(*ring);

@@ -102,7 +102,7 @@ static inline struct reference reference_new(enum rf_placement placement,
         reference.points_count += members[i].replicas;
     }
     reference.points = malloc(reference.points_count * sizeof(reference.points[0]));
-    assert(reference.points != NULL);
+    assert(reference.points != nullptr);
     size_t at = 0;
     for (size_t i = 0; i < count; i++) {
         for (uint32_t point = 0; point < members[i].replicas; point++) {

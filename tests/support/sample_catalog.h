@@ -63,12 +63,12 @@ static inline struct rf_catalog *sample_commit(struct rf_member_table *table)
 {
     struct rf_error err;
     struct rf_catalog *catalog;
-    if (rf_member_table_commit(table, &catalog, &err) < 0 || catalog == NULL) {
+    if (rf_member_table_commit(table, &catalog, &err) < 0 || catalog == nullptr) {
         fprintf(stderr, "sample: no catalog\n");
         abort();
     }
     RF_CATALOG_EACH(group, catalog) { /* no writer would answer a request for shares */
-        if (rf_ring_add_shares((struct rf_ring *)group->ring, NULL) < 0) {
+        if (rf_ring_add_shares((struct rf_ring *)group->ring, nullptr) < 0) {
             abort();
         }
     }

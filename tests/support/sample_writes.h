@@ -16,7 +16,7 @@ static inline void sample_execute(struct rf_pending_write *pending)
 {
     const struct rf_lease_request *request = &pending->request;
     const char kind = request->lease.member.id[0];
-    RF_ASSERT(rf_lease_request_check(request, NULL) == 0);
+    RF_ASSERT(rf_lease_request_check(request, nullptr) == 0);
     if (kind == 'x' || (kind == 'r' && request->sequence > 1)) {
         (void)rf_error_set(&pending->result, -EIDRM, "deleted");
         return;
@@ -36,14 +36,15 @@ static inline void sample_run_writes(const struct rf_service_context *context,
 {
     struct rf_writes *writes = context->writes;
     struct rf_write_queue *queue = context->info->writes;
-    while (writes->staged.first != NULL || atomic_load(&queue->newest) != NULL) {
+    while (writes->staged.first != nullptr || atomic_load(&queue->newest) != nullptr) {
         struct rf_pending_write *pending;
-        while ((pending = RF_LIST_FIRST(&writes->staged, struct rf_pending_write, link)) != NULL) {
+        while ((pending = RF_LIST_FIRST(&writes->staged, struct rf_pending_write, link)) !=
+               nullptr) {
             rf_writes_submit(writes, pending);
         }
-        struct rf_list taken = {0};
+        struct rf_list taken = {};
         rf_write_queue_take(queue, &taken);
-        while ((pending = RF_LIST_FIRST(&taken, struct rf_pending_write, link)) != NULL) {
+        while ((pending = RF_LIST_FIRST(&taken, struct rf_pending_write, link)) != nullptr) {
             rf_list_remove(&taken, &pending->link);
             sample_execute(pending);
             rf_pending_write_complete(pending);

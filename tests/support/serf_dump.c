@@ -36,7 +36,7 @@ static void put_string(FILE *out, const char *path, const char *field, struct rf
 
 static void put_raw(FILE *out, const char *path, struct rf_slice value)
 {
-    if (value.data == NULL) {
+    if (value.data == nullptr) {
         fprintf(out, "%s=nil\n", path);
         return;
     }
@@ -57,7 +57,7 @@ static void put_bytes(FILE *out, const char *path, const char *field, struct rf_
 static void put_ip(FILE *out, const char *path, const char *field, const struct rf_address *address)
 {
     put_bytes(out, path, field,
-              rf_slice(address->ip_size == 0 ? NULL : address->ip, address->ip_size));
+              rf_slice(address->ip_size == 0 ? nullptr : address->ip, address->ip_size));
 }
 
 static void put_uint(FILE *out, const char *path, const char *field, uint64_t value)
@@ -74,7 +74,7 @@ static void put_bool(FILE *out, const char *path, const char *field, bool value)
 
 static void put_names(FILE *out, const char *path, const char *field, struct rf_slice encoded)
 {
-    if (encoded.data == NULL) {
+    if (encoded.data == nullptr) {
         fprintf(out, "%s.%s=nil\n", path, field);
         return;
     }
@@ -90,7 +90,7 @@ static void put_names(FILE *out, const char *path, const char *field, struct rf_
 
 static void put_string_map(FILE *out, const char *path, struct rf_slice encoded)
 {
-    if (encoded.data == NULL || encoded.data[0] == 0xc0) {
+    if (encoded.data == nullptr || encoded.data[0] == 0xc0) {
         fprintf(out, "%s=nil\n", path);
         return;
     }
@@ -203,12 +203,12 @@ static int put_user(FILE *out, const char *path, struct rf_slice body)
 
 static int put_compress(FILE *out, const char *path, const struct rf_compress *compress)
 {
-    int size = rf_compress_inflate(compress, NULL, RF_PACKET_PLAIN_MAX);
+    int size = rf_compress_inflate(compress, nullptr, RF_PACKET_PLAIN_MAX);
     if (size < 0) {
         return size;
     }
     uint8_t *plain = malloc((size_t)size);
-    if (plain == NULL || rf_compress_inflate(compress, plain, (size_t)size) != size) {
+    if (plain == nullptr || rf_compress_inflate(compress, plain, (size_t)size) != size) {
         abort();
     }
     put_uint(out, path, "Algo", compress->algo);
@@ -323,7 +323,7 @@ int serf_dump_filters(FILE *out, const char *path, const struct rf_slice *filter
 
 static int put_encoded_filters(FILE *out, const char *path, struct rf_slice encoded)
 {
-    if (encoded.data == NULL) {
+    if (encoded.data == nullptr) {
         fprintf(out, "%s.Filters=nil\n", path);
         return 0;
     }
@@ -392,7 +392,7 @@ static void put_member(FILE *out, const char *path, const struct rf_serf_member 
 
 static void put_event_slots(FILE *out, const char *path, struct rf_slice encoded)
 {
-    if (encoded.data == NULL) {
+    if (encoded.data == nullptr) {
         fprintf(out, "%s.Events=nil\n", path);
         return;
     }
@@ -539,7 +539,7 @@ static int put_stream_push_pull(FILE *out, const struct rf_stream_message *messa
     put_uint(out, "m.header", "UserStateLen", message->push_pull.header.user_state_size);
     struct rf_unpacker nodes = rf_unpacker(message->push_pull.nodes);
     struct rf_push_node_state node;
-    for (int i = 0; rf_stream_next_node(&nodes, &node, NULL); i++) {
+    for (int i = 0; rf_stream_next_node(&nodes, &node, nullptr); i++) {
         char path[PATH_SIZE];
         snprintf(path, sizeof(path), "m.nodes[%d]", i);
         put_ip(out, path, "Addr", &node.address);

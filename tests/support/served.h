@@ -52,7 +52,7 @@ static inline void served_publish(struct served *served)
     struct rf_error err;
     struct rf_catalog *catalog;
     served_check(rf_member_table_commit(served->table, &catalog, &err), &err);
-    if (catalog != NULL) {
+    if (catalog != nullptr) {
         rf_publish(&served->publisher, &catalog->published);
         rf_server_notify(served->server);
         served_free_catalogs(served);
@@ -79,7 +79,7 @@ static inline int served_start(struct served *served, const char *addr, enum rf_
     char own[sizeof(served->addr)];
     unsigned pid = (unsigned)getpid();
     (void)snprintf(own, sizeof(own), "127.2.%u.%u:0", pid >> 8 & 255, pid & 255);
-    addr = addr == NULL ? own : addr;
+    addr = addr == nullptr ? own : addr;
     served_check(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &served->table, err), err);
     served_check(rf_member_table_commit(served->table, &catalog, err), err);
     rf_publisher_init(&served->publisher, &catalog->published);

@@ -24,7 +24,7 @@ static inline void served_choose_io(int argc, char **argv)
         fprintf(stderr, "usage: %s auto|uring|epoll\n", argv[0]);
         exit(2);
     }
-    int code = served_start(&served, NULL, served_io, &err);
+    int code = served_start(&served, nullptr, served_io, &err);
     if (code < 0) {
         fprintf(stderr, "%s\n", err.text);
         exit(served_io == RF_IO_URING ? 77 : 1); /* this kernel or container has no io_uring */
@@ -49,7 +49,7 @@ static inline uint64_t served_now_ms(void)
 static inline void served_sleep_ms(unsigned ms)
 {
     const struct timespec pause = {ms / 1000, (long)(ms % 1000) * 1000000};
-    nanosleep(&pause, NULL);
+    nanosleep(&pause, nullptr);
 }
 
 /* The expected answer, from its catalog. */
@@ -59,8 +59,8 @@ static inline const char *served_owner(struct served *served, const char *group,
     const struct rf_catalog *catalog = rf_catalog_of(rf_publisher_current(&served->publisher));
     const struct rf_group *found = rf_catalog_group(catalog, group, strlen(group));
     const struct rf_member *owner =
-        found == NULL
-            ? NULL
+        found == nullptr
+            ? nullptr
             : rf_group_owner(found, rf_placement_spec_hash(catalog->default_spec, key, key_size));
-    return owner != NULL ? owner->id : "nobody";
+    return owner != nullptr ? owner->id : "nobody";
 }

@@ -45,7 +45,7 @@ static inline int setup(void **state)
     config.name = "me";
     config.address = address_of("m");
     now_ns = 1000 * MS;
-    assert_int_equal(rf_swim_new(&config, &out, 5, now_ns, &swim, NULL), 0);
+    assert_int_equal(rf_swim_new(&config, &out, 5, now_ns, &swim, nullptr), 0);
     swim->reverse_syncs_left = 0; /* the source of messages: an unknown peer */
     rf_records_clear(&swim->events);
     return 0;
@@ -195,12 +195,12 @@ static inline int merge_from(struct rf_address peer, const struct rf_push_node_s
     struct rf_stream_message message = {
         .type = RF_MESSAGE_PUSH_PULL,
         .push_pull = {.header = {.nodes_count = count}, .nodes = rf_packer_slice(&packer)}};
-    return rf_swim_merge(swim, now_ns, &peer, false, &message, NULL);
+    return rf_swim_merge(swim, now_ns, &peer, false, &message, nullptr);
 }
 
 static inline int merge(const struct rf_push_node_state *states, size_t count)
 {
-    return merge_from((struct rf_address){0}, states, count);
+    return merge_from((struct rf_address){}, states, count);
 }
 
 static inline struct rf_push_node_state state_of(const char *name, uint32_t incarnation,
@@ -222,7 +222,7 @@ static inline void start_probe(const char *helper)
     swim->gossip_at_ns = swim->push_pull_at_ns = swim->catch_up_at_ns = UINT64_MAX;
     tick_at(swim->probe_at_ns);
     assert_string_equal(outputs(), "ping>a");
-    if (helper != NULL) {
+    if (helper != nullptr) {
         hear_alive(helper, 1);
         drain_queue();
     }

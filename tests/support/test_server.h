@@ -71,7 +71,7 @@ static inline uint64_t test_now_ms(void)
 static inline void test_sleep_ms(unsigned ms)
 {
     struct timespec pause = {ms / 1000, (long)(ms % 1000) * 1000000};
-    nanosleep(&pause, NULL);
+    nanosleep(&pause, nullptr);
 }
 
 static inline void test_fail(const char *what)
@@ -83,7 +83,7 @@ static inline void test_fail(const char *what)
 /* Runs a function with process-wide effects in a child, and returns its exit code. */
 static inline int test_in_child(int (*run)(void))
 {
-    fflush(NULL);
+    fflush(nullptr);
     pid_t child = fork();
     if (child == 0) {
         _exit(run());
@@ -254,7 +254,7 @@ static inline uint64_t test_info(const struct test_server *server, const char *n
     int fd = test_connect(server);
     test_send(fd, frame, rf_wire_info_request_encode(frame, sizeof(frame), 1));
     if (!test_receive_reply(fd, &header, payload, sizeof(payload)) ||
-        rf_wire_info_reply_decode(payload, header.payload_size, &reply, NULL) < 0) {
+        rf_wire_info_reply_decode(payload, header.payload_size, &reply, nullptr) < 0) {
         test_fail("info");
     }
     close(fd);

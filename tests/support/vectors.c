@@ -26,10 +26,10 @@ static char *read_text(const char *name, const char *suffix)
     char path[512];
     snprintf(path, sizeof(path), "%s/%s%s", VECTORS_DIR, name, suffix);
     FILE *file = fopen(path, "r");
-    if (file == NULL) {
-        return NULL;
+    if (file == nullptr) {
+        return nullptr;
     }
-    char *text = NULL;
+    char *text = nullptr;
     size_t capacity = 0;
     if (getdelim(&text, &capacity, '\0', file) < 0) {
         text[0] = '\0'; /* an empty file */
@@ -45,12 +45,12 @@ static int digit(char character)
 
 static void load(struct vector *vector, const char *file_name)
 {
-    *vector = (struct vector){0};
+    *vector = (struct vector){};
     snprintf(vector->name, sizeof(vector->name), "%.*s", (int)strlen(file_name) - 4, file_name);
     char *text = read_text(vector->name, ".hex");
-    require(text != NULL, "cannot be read", vector->name);
+    require(text != nullptr, "cannot be read", vector->name);
     vector->data = malloc(strlen(text) / 2 + 1);
-    require(vector->data != NULL, "no memory", vector->name);
+    require(vector->data != nullptr, "no memory", vector->name);
     size_t digits_count = 0;
     for (const char *at = text; *at != '\0'; at++) {
         if (isspace((unsigned char)*at)) {
@@ -75,12 +75,12 @@ static int is_hex_file(const struct dirent *entry)
 
 struct vector *vectors_all(size_t *ret_count)
 {
-    if (vectors == NULL) {
+    if (vectors == nullptr) {
         struct dirent **entries;
         int count = scandir(VECTORS_DIR, &entries, is_hex_file, alphasort);
         require(count > 0, "no such directory, or no vectors", VECTORS_DIR);
         vectors = calloc((size_t)count, sizeof(vectors[0]));
-        require(vectors != NULL, "no memory", VECTORS_DIR);
+        require(vectors != nullptr, "no memory", VECTORS_DIR);
         vectors_count = (size_t)count;
         for (int i = 0; i < count; i++) {
             load(&vectors[i], entries[i]->d_name);
@@ -99,7 +99,7 @@ void vectors_free(void)
         free(vectors[i].dump);
     }
     free(vectors);
-    vectors = NULL;
+    vectors = nullptr;
     vectors_count = 0;
 }
 
@@ -113,14 +113,14 @@ struct vector *vectors_find(const char *name)
         }
     }
     require(false, "no such vector", name);
-    return NULL;
+    return nullptr;
 }
 
 struct vector *vectors_next(const char *prefix, struct vector *previous)
 {
     size_t count;
     struct vector *all = vectors_all(&count);
-    struct vector *at = previous == NULL ? all : previous + 1;
+    struct vector *at = previous == nullptr ? all : previous + 1;
     for (; at < all + count; at++) {
         if (strncmp(at->name, prefix, strlen(prefix)) != 0) {
             continue;
@@ -130,12 +130,12 @@ struct vector *vectors_next(const char *prefix, struct vector *previous)
             return at;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool vector_has(const struct vector *vector, const char *part)
 {
-    return strstr(vector->name, part) != NULL;
+    return strstr(vector->name, part) != nullptr;
 }
 
 struct rf_slice vectors_key(const char *name)
@@ -155,7 +155,7 @@ struct rf_slice vectors_key(const char *name)
         }
     }
     require(false, "no such key", name);
-    return rf_slice(NULL, 0);
+    return rf_slice(nullptr, 0);
 }
 
 /* Which key opens an encrypted vector; K32 unless listed. */
@@ -181,7 +181,7 @@ static const char *key_of(const struct vector *vector)
     };
     if (!vector_has(vector, "-enc-") && !vector_has(vector, "neg-stream-plain-to-enc") &&
         !vector_has(vector, "neg-stream-wrong-key")) {
-        return NULL;
+        return nullptr;
     }
     for (size_t i = 0; i < sizeof(exceptions) / sizeof(exceptions[0]); i++) {
         if (strcmp(exceptions[i].name, vector->name) == 0) {
@@ -193,11 +193,11 @@ static const char *key_of(const struct vector *vector)
 
 void cluster_init(struct cluster *cluster, const char *key, bool has_label)
 {
-    *cluster = (struct cluster){0};
-    if (key != NULL) {
-        int rc = rf_keyring_new(&cluster->envelope.keyring, NULL);
+    *cluster = (struct cluster){};
+    if (key != nullptr) {
+        int rc = rf_keyring_new(&cluster->envelope.keyring, nullptr);
         require(rc == 0, "no key ring", key);
-        rc = rf_keyring_add(cluster->envelope.keyring, vectors_key(key), NULL);
+        rc = rf_keyring_add(cluster->envelope.keyring, vectors_key(key), nullptr);
         require(rc == 0, "key refused", key);
     }
     if (has_label) {
@@ -223,7 +223,7 @@ struct cluster *clusters_all(void)
     static bool is_ready;
     if (!is_ready) {
         for (int i = 0; i < 4; i++) {
-            cluster_init(&all[i], i & 1 ? "K32" : NULL, (i & 2) != 0);
+            cluster_init(&all[i], i & 1 ? "K32" : nullptr, (i & 2) != 0);
         }
         is_ready = true;
     }

@@ -48,7 +48,7 @@ static inline long wire_lease_request_again(const struct rf_wire_header *header,
     struct rf_wire_lease_request request;
     uint8_t frame[RF_WIRE_LEASE_REQUEST_SIZE_MAX];
     const int code =
-        rf_wire_lease_request_decode(header->op, payload, header->payload_size, &request, NULL);
+        rf_wire_lease_request_decode(header->op, payload, header->payload_size, &request, nullptr);
     if (code < 0) {
         return code;
     }
@@ -61,7 +61,7 @@ static inline long wire_lease_reply_again(const struct rf_wire_header *header,
 {
     struct rf_wire_lease_reply reply;
     uint8_t frame[RF_WIRE_LEASE_REPLY_SIZE_MAX];
-    const int code = rf_wire_lease_reply_decode(payload, header->payload_size, &reply, NULL);
+    const int code = rf_wire_lease_reply_decode(payload, header->payload_size, &reply, nullptr);
     if (code < 0) {
         return code;
     }
@@ -175,7 +175,7 @@ static inline long wire_owners_again(const struct rf_wire_header *header, const 
     struct rf_wire_owners_reply reply;
     struct rf_wire_list list;
     struct rf_wire_owner owner;
-    int code = rf_wire_owners_reply_decode(payload, header->payload_size, &reply, NULL);
+    int code = rf_wire_owners_reply_decode(payload, header->payload_size, &reply, nullptr);
     if (code == 0) {
         code = rf_wire_owners_reply_begin(&list, out, out_size, (enum rf_wire_op)header->op,
                                           header->request_id, reply.version);
@@ -221,7 +221,7 @@ static inline long wire_members_again(const struct rf_wire_header *header, const
     struct rf_wire_members_reply reply;
     struct rf_wire_list list;
     struct rf_wire_member member;
-    int code = rf_wire_members_reply_decode(payload, header->payload_size, &reply, NULL);
+    int code = rf_wire_members_reply_decode(payload, header->payload_size, &reply, nullptr);
     if (code == 0) {
         code = rf_wire_members_reply_begin(&list, out, out_size, header->request_id, reply.version,
                                            reply.digest, reply.placement);
@@ -245,7 +245,7 @@ static inline long wire_groups_again(const struct rf_wire_header *header, const 
     struct rf_wire_groups_reply reply;
     struct rf_wire_list list;
     struct rf_wire_group group;
-    int code = rf_wire_groups_reply_decode(payload, header->payload_size, &reply, NULL);
+    int code = rf_wire_groups_reply_decode(payload, header->payload_size, &reply, nullptr);
     if (code == 0) {
         code = rf_wire_groups_reply_begin(&list, out, out_size, header->request_id, reply.version,
                                           reply.digest);
@@ -276,7 +276,7 @@ static inline long wire_info_again(const struct rf_wire_header *header, const ui
     struct rf_wire_info_reply reply;
     struct rf_wire_list list;
     struct rf_wire_info info;
-    int code = rf_wire_info_reply_decode(payload, header->payload_size, &reply, NULL);
+    int code = rf_wire_info_reply_decode(payload, header->payload_size, &reply, nullptr);
     if (code == 0) {
         code = rf_wire_info_reply_begin(&list, out, out_size, header->request_id);
     }
@@ -306,7 +306,7 @@ static inline long wire_watch_again(const struct rf_wire_header *header, const u
     struct rf_wire_watch_reply reply;
     struct rf_wire_list list;
     struct rf_wire_member change;
-    int code = rf_wire_watch_reply_decode(payload, header->payload_size, &reply, NULL);
+    int code = rf_wire_watch_reply_decode(payload, header->payload_size, &reply, nullptr);
     if (code == 0) {
         code = rf_wire_watch_reply_begin(&list, out, out_size, header->request_id, &reply.head);
     }
@@ -340,7 +340,7 @@ static inline long wire_reply_again(const struct rf_wire_header *header, const u
     switch (header->op) {
     case RF_WIRE_MATCH: {
         struct rf_wire_match_reply reply;
-        int code = rf_wire_match_reply_decode(payload, header->payload_size, &reply, NULL);
+        int code = rf_wire_match_reply_decode(payload, header->payload_size, &reply, nullptr);
         if (code < 0) {
             return code;
         }
@@ -349,7 +349,7 @@ static inline long wire_reply_again(const struct rf_wire_header *header, const u
     }
     case RF_WIRE_MATCH_WITH: {
         struct rf_wire_choice reply;
-        int code = rf_wire_choice_decode(payload, header->payload_size, &reply, NULL);
+        int code = rf_wire_choice_decode(payload, header->payload_size, &reply, nullptr);
         if (code < 0) {
             return code;
         }
@@ -397,7 +397,7 @@ static inline int wire_roundtrip(const uint8_t *frame, size_t size, bool is_repl
         return RF_EMALFORMED; /* the next frame begins in what should be this one */
     }
     uint8_t *out = malloc(size);
-    if (out == NULL) {
+    if (out == nullptr) {
         abort();
     }
     const uint8_t *payload = frame + RF_WIRE_HEADER_SIZE;

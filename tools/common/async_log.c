@@ -55,7 +55,7 @@ static bool is_journal(int fd)
     const char *stream = getenv("JOURNAL_STREAM");
     struct stat status;
     char own[48];
-    if (stream == NULL || fstat(fd, &status) < 0) {
+    if (stream == nullptr || fstat(fd, &status) < 0) {
         return false;
     }
     (void)snprintf(own, sizeof(own), "%ju:%ju", (uintmax_t)status.st_dev, (uintmax_t)status.st_ino);
@@ -153,7 +153,7 @@ static void *run(void *context)
         }
         atomic_store(&log->done_count, count);
     }
-    return NULL;
+    return nullptr;
 }
 
 int rf_async_log_start(int fd, struct rf_async_log **ret_log, struct rf_error *err)
@@ -162,8 +162,8 @@ int rf_async_log_start(int fd, struct rf_async_log **ret_log, struct rf_error *e
     log->fd = fd;
     log->is_journal = is_journal(fd);
     log->filling = &log->buffers[0];
-    pthread_mutex_init(&log->mutex, NULL);
-    pthread_cond_init(&log->filled, NULL);
+    pthread_mutex_init(&log->mutex, nullptr);
+    pthread_cond_init(&log->filled, nullptr);
     pthread_t thread;
     int code = rf_thread_start(&thread, run, log);
     if (code < 0) {
@@ -199,7 +199,7 @@ static void put(struct rf_async_log *log, const char *text, size_t size)
 void rf_async_log_put(struct rf_async_log *log, const char *text)
 {
     char *escaped = rf_text_escape(text, "");
-    const char *line = escaped != NULL ? escaped : "(out of memory)";
+    const char *line = escaped != nullptr ? escaped : "(out of memory)";
     put(log, line, strlen(line));
     free(escaped);
 }
@@ -224,7 +224,7 @@ bool rf_async_log_flush(struct rf_async_log *log, uint32_t timeout_ms)
         if (waited_ms >= timeout_ms) {
             return false;
         }
-        (void)poll(NULL, 0, 1); /* async-signal-safe, unlike pthread_cond_wait */
+        (void)poll(nullptr, 0, 1); /* async-signal-safe, unlike pthread_cond_wait */
         waited_ms++;
         uint64_t now = atomic_load(&log->write_count);
         if (now != seen) {
@@ -252,6 +252,6 @@ void rf_async_log_flush_at_crash(struct rf_async_log *log)
     crash_log = log;
     const struct sigaction action = {.sa_handler = flush_and_crash, .sa_flags = (int)SA_RESETHAND};
     for (size_t i = 0; i < sizeof(signals) / sizeof(signals[0]); i++) {
-        (void)sigaction(signals[i], &action, NULL); /* cannot fail for a valid signal */
+        (void)sigaction(signals[i], &action, nullptr); /* cannot fail for a valid signal */
     }
 }

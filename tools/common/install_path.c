@@ -10,7 +10,7 @@
 static void cut_last(char *path)
 {
     char *slash = strrchr(path, '/');
-    if (slash != NULL) {
+    if (slash != nullptr) {
         *slash = '\0';
     }
 }

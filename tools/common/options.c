@@ -51,8 +51,8 @@ int rf_options_parse_number(const char *name, const char *text, uint64_t min, ui
 static const char *port_of(const char *text)
 {
     const char *bracket = strrchr(text, ']');
-    const char *colon = strrchr(bracket != NULL ? bracket : text, ':');
-    return colon != NULL ? colon + 1 : NULL;
+    const char *colon = strrchr(bracket != nullptr ? bracket : text, ':');
+    return colon != nullptr ? colon + 1 : nullptr;
 }
 
 /* Adds the option's name to the address parser's error, or the allowed range for a bad port. */
@@ -61,8 +61,8 @@ static int refuse_address(const char *name, const char *text, uint16_t port_min,
 {
     const char *port = port_of(text);
     uint64_t number = 0;
-    if (port != NULL &&
-        rf_options_parse_number(name, port, port_min, UINT16_MAX, &number, NULL) < 0) {
+    if (port != nullptr &&
+        rf_options_parse_number(name, port, port_min, UINT16_MAX, &number, nullptr) < 0) {
         return rf_error_set(err, code, "port %s in %s: allowed %d..%d", RF_QUOTED(port), name,
                             port_min, UINT16_MAX);
     }
@@ -76,7 +76,7 @@ static bool is_mistyped_ipv4(const char *text)
     char host[HOST_PORT_SIZE_MAX];
     struct in_addr ip;
     (void)snprintf(host, sizeof(host), "%.*s", (int)size, text);
-    return strchr(host, '.') != NULL && strspn(text, "0123456789.") == size &&
+    return strchr(host, '.') != nullptr && strspn(text, "0123456789.") == size &&
            inet_aton(host, &ip) == 0;
 }
 
@@ -87,7 +87,7 @@ static int check_form(const char *name, const char *text, struct rf_error *err)
         return rf_error_set(err, -EINVAL, "%s %s: a port needs a colon before it, :%.8s", name,
                             RF_QUOTED(text), text);
     }
-    if (strstr(text, "://") != NULL) {
+    if (strstr(text, "://") != nullptr) {
         return rf_error_set(err, -EINVAL, "%s %s: expected HOST:PORT, not a URL", name,
                             RF_QUOTED(text));
     }
@@ -159,14 +159,15 @@ static int set_flag(const struct rf_option *option, const char *value, struct rf
 static int shift_of_unit(const char *unit)
 {
     static const char prefixes[] = "KMGT";
-    const char *prefix = unit[0] != '\0' ? strchr(prefixes, toupper((unsigned char)unit[0])) : NULL;
-    if (prefix != NULL) {
+    const char *prefix =
+        unit[0] != '\0' ? strchr(prefixes, toupper((unsigned char)unit[0])) : nullptr;
+    if (prefix != nullptr) {
         unit += unit[1] == 'i' ? 2 : 1;
     }
     if (unit[0] != '\0' && strcasecmp(unit, "B") != 0) {
         return -1;
     }
-    return prefix == NULL ? 0 : 10 * (int)(prefix - prefixes + 1);
+    return prefix == nullptr ? 0 : 10 * (int)(prefix - prefixes + 1);
 }
 
 static int parse_size(const struct rf_option *option, const char *name, const char *text,
@@ -174,7 +175,7 @@ static int parse_size(const struct rf_option *option, const char *name, const ch
 {
     const size_t digits = strspn(text, "0123456789");
     const int shift = shift_of_unit(text + digits);
-    const uint64_t count = strtoull(text, NULL, 10); /* saturates */
+    const uint64_t count = strtoull(text, nullptr, 10); /* saturates */
     if (digits == 0 || shift < 0 || count > option->max >> shift || count << shift < option->min) {
         return rf_error_set(err, -EINVAL,
                             "%s %s: expected a whole number with KiB, MiB or GiB, allowed %" PRIu64
@@ -215,7 +216,7 @@ static int set_number(const struct rf_option *option, const char *name, const ch
                : option->type == RF_OPTION_SIZE
                    ? parse_size(option, name, value, &number, err)
                    : rf_options_parse_number(name, value, option->min, option->max, &number, err);
-    if (code == 0 && option->number32 != NULL) {
+    if (code == 0 && option->number32 != nullptr) {
         RF_ASSERT(option->max <= UINT32_MAX);
         *option->number32 = (uint32_t)number;
     } else if (code == 0) {
@@ -228,9 +229,9 @@ static int set_choice(const struct rf_option *option, const char *value, struct 
 {
     char allowed[RF_ERROR_TEXT_SIZE];
     size_t used = 0;
-    for (size_t i = 0; option->choices[i] != NULL; i++) {
+    for (size_t i = 0; option->choices[i] != nullptr; i++) {
         if (strcmp(option->choices[i], value) == 0) {
-            if (option->number32 != NULL) {
+            if (option->number32 != nullptr) {
                 *option->number32 = (uint32_t)i;
             } else {
                 *option->text = value;
@@ -280,7 +281,7 @@ static bool means_default(const struct rf_option *option, const char *value)
 const char *rf_option_display_name(const struct rf_option *option,
                                    char ret_name[RF_OPTION_NAME_SIZE])
 {
-    const bool is_nested = option->parent != NULL;
+    const bool is_nested = option->parent != nullptr;
     (void)snprintf(ret_name, RF_OPTION_NAME_SIZE, "-%s%s%s", is_nested ? option->parent : "",
                    is_nested ? " " : "", option->name);
     return ret_name;
@@ -328,7 +329,7 @@ int rf_options_set(const struct rf_option *option, const char *value, struct rf_
         return 0;
     }
     int code = set(option, value, err);
-    if (code == 0 && option->is_given != NULL) {
+    if (code == 0 && option->is_given != nullptr) {
         *option->is_given = true;
     }
     return code;
@@ -339,7 +340,7 @@ int rf_options_set(const struct rf_option *option, const char *value, struct rf_
 /* Whether `text` is "name" or "name=...". */
 static bool has_name(const char *text, const char *name)
 {
-    return name != NULL && strcspn(text, "=") == strlen(name) &&
+    return name != nullptr && strcspn(text, "=") == strlen(name) &&
            strncmp(text, name, strlen(name)) == 0;
 }
 
@@ -353,15 +354,15 @@ const struct rf_option *rf_options_find(const struct rf_options *options, const 
 {
     const char *name = without_dashes(argument);
     const char *equals = strchr(name, '=');
-    *ret_value = equals != NULL ? equals + 1 : NULL;
+    *ret_value = equals != nullptr ? equals + 1 : nullptr;
     for (size_t i = 0; i < options->count; i++) {
         const struct rf_option *option = &options->table[i];
-        if (option->parent == NULL &&
+        if (option->parent == nullptr &&
             (has_name(name, option->name) || has_name(name, option->short_name))) {
             return option;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct rf_option *rf_options_suggest(const struct rf_options *options, const char *name)
@@ -379,7 +380,7 @@ const struct rf_option *rf_options_suggest(const struct rf_options *options, con
     (void)snprintf(wanted, sizeof(wanted), "%.*s", (int)strcspn(name, "="), name);
     for (size_t i = 0; i < sizeof(synonyms) / sizeof(synonyms[0]); i++) {
         if (strcmp(wanted, synonyms[i].theirs) == 0) {
-            return rf_options_find(options, synonyms[i].ours, &(const char *){NULL});
+            return rf_options_find(options, synonyms[i].ours, &(const char *){nullptr});
         }
     }
     const char *similar =
@@ -389,7 +390,7 @@ const struct rf_option *rf_options_suggest(const struct rf_options *options, con
             return &options->table[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int rf_options_refuse_key(const char *source, struct rf_error *err)
@@ -409,11 +410,11 @@ static int refuse_unknown(const struct rf_options *options, const char *argument
     }
     const struct rf_option *similar = rf_options_suggest(options, name);
     char text[RF_OPTION_NAME_SIZE];
-    return similar == NULL
+    return similar == nullptr
                ? rf_error_set(err, -EINVAL, "unknown option %s", RF_QUOTED(argument))
                : rf_error_set(err, -EINVAL, "unknown option %s, perhaps %s%s", RF_QUOTED(argument),
                               rf_option_display_name(similar, text),
-                              similar->parent != NULL ? "=VALUE" : "");
+                              similar->parent != nullptr ? "=VALUE" : "");
 }
 
 /* ---- recording what was given ---- */
@@ -424,7 +425,7 @@ void rf_options_given_fini(struct rf_options_given *given)
         free(given->values[i].text);
     }
     free(given->values);
-    *given = (struct rf_options_given){0};
+    *given = (struct rf_options_given){};
 }
 
 static int refuse_repeated(const struct rf_option *option, int line, struct rf_error *err)
@@ -441,15 +442,15 @@ static int refuse_repeated(const struct rf_option *option, int line, struct rf_e
 static int assign(const struct rf_options *options, const struct rf_option *option,
                   const char *value, struct rf_options_given *given, struct rf_error *err)
 {
-    if (given->values == NULL) {
+    if (given->values == nullptr) {
         given->values = rf_alloc(options->count * sizeof(given->values[0]));
         given->count = options->count;
     }
     struct rf_option_value *slot = &given->values[option - options->table];
     const bool is_text_list = option->type == RF_OPTION_TEXT_LIST;
     const bool appends =
-        slot->text != NULL && (option->type == RF_OPTION_HOST_PORTS || option->is_repeatable);
-    if (slot->text != NULL && !appends && !is_text_list) {
+        slot->text != nullptr && (option->type == RF_OPTION_HOST_PORTS || option->is_repeatable);
+    if (slot->text != nullptr && !appends && !is_text_list) {
         return refuse_repeated(option, slot->line, err);
     }
     char *text = rf_asprintf("%s%s%s", appends ? slot->text : "", appends ? "," : "", value);
@@ -467,12 +468,12 @@ static int assign_nested(const struct rf_options *options, const struct rf_optio
                          const char *pair, struct rf_options_given *given, struct rf_error *err)
 {
     const char *equals = strchr(pair, '=');
-    if (equals == NULL) {
+    if (equals == nullptr) {
         return rf_options_set(parent, pair, err); /* fails with the expected syntax */
     }
     for (size_t i = 0; i < options->count; i++) {
         const struct rf_option *option = &options->table[i];
-        if (option->parent != NULL && strcmp(option->parent, parent->name) == 0 &&
+        if (option->parent != nullptr && strcmp(option->parent, parent->name) == 0 &&
             has_name(pair, option->name)) {
             return assign(options, option, equals + 1, given, err);
         }
@@ -507,8 +508,8 @@ static void set_defaults(const struct rf_options *options)
 {
     for (size_t i = 0; i < options->count; i++) {
         const struct rf_option *option = &options->table[i];
-        if (option->default_value != NULL) {
-            int code = set(option, option->default_value, NULL);
+        if (option->default_value != nullptr) {
+            int code = set(option, option->default_value, nullptr);
             RF_ASSERT(code == 0);
         }
     }
@@ -516,7 +517,7 @@ static void set_defaults(const struct rf_options *options)
 
 bool rf_option_is_implied(const struct rf_option *option, const char *next_argument)
 {
-    return option->implied_value != NULL && !isdigit((unsigned char)next_argument[0]);
+    return option->implied_value != nullptr && !isdigit((unsigned char)next_argument[0]);
 }
 
 int rf_options_parse(const struct rf_options *options, int argc, char **argv,
@@ -536,20 +537,21 @@ int rf_options_parse(const struct rf_options *options, int argc, char **argv,
         }
         const char *value;
         const struct rf_option *option = rf_options_find(options, argv[i], &value);
-        if (option == NULL) {
+        if (option == nullptr) {
             return refuse_unknown(options, argv[i], without_dashes(argv[i]), err);
         }
-        if (value == NULL && rf_option_is_implied(option, i + 1 < argc ? argv[i + 1] : "")) {
+        if (value == nullptr && rf_option_is_implied(option, i + 1 < argc ? argv[i + 1] : "")) {
             value = option->implied_value;
         }
-        if (value == NULL && option->type != RF_OPTION_FLAG) {
+        if (value == nullptr && option->type != RF_OPTION_FLAG) {
             if (++i == argc) {
                 return rf_error_set(err, -EINVAL, "option -%s needs a value: %s", option->name,
                                     option->value_name);
             }
             value = argv[i];
         }
-        int code = rf_options_assign(options, option, value != NULL ? value : "true", given, err);
+        int code =
+            rf_options_assign(options, option, value != nullptr ? value : "true", given, err);
         if (code < 0) {
             return code;
         }
@@ -576,12 +578,12 @@ const struct rf_option *rf_options_out_of_scope(const struct rf_options *options
     for (size_t i = 0; i < options->count; i++) {
         const struct rf_option *option = &options->table[i];
         const char *text = rf_options_given_text(given, i);
-        if (text != NULL && !means_default(option, text) &&
+        if (text != nullptr && !means_default(option, text) &&
             !is_in_scope(options, option->name, scope)) {
             return option;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- help ---- */
@@ -596,16 +598,16 @@ void rf_options_print_text(const char *text, int indent, FILE *stream)
 static void print_option(const struct rf_option *option, FILE *stream)
 {
     char text[1024];
-    if (option->parent != NULL) {
+    if (option->parent != nullptr) {
         (void)fprintf(stream, "  %s=%s\n", option->name, option->value_name);
     } else {
-        const bool has_short = option->short_name != NULL;
-        const bool has_value = option->value_name != NULL;
+        const bool has_short = option->short_name != nullptr;
+        const bool has_value = option->value_name != nullptr;
         (void)fprintf(stream, "  -%s%s%s%s%s\n", option->name, has_short ? ", -" : "",
                       has_short ? option->short_name : "", has_value ? " " : "",
                       has_value ? option->value_name : "");
     }
-    if (option->default_value != NULL) {
+    if (option->default_value != nullptr) {
         (void)snprintf(text, sizeof(text), "%s Default: %s.", option->help, option->default_value);
     } else {
         (void)snprintf(text, sizeof(text), "%s", option->help);

@@ -88,7 +88,7 @@ void rf_options_given_fini(struct rf_options_given *given);
 /* The value given for table[index] ("true" for a bare flag), or NULL. */
 static inline const char *rf_options_given_text(const struct rf_options_given *given, size_t index)
 {
-    return index < given->count ? given->values[index].text : NULL;
+    return index < given->count ? given->values[index].text : nullptr;
 }
 
 /*

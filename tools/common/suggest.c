@@ -33,7 +33,7 @@ static size_t distance(const char *a, const char *b)
 
 const char *rf_suggest(const char *wanted, const void *items, size_t count, size_t size)
 {
-    const char *found = NULL;
+    const char *found = nullptr;
     size_t least = strlen(wanted) <= 4 ? 2 : 3; /* exclusive limit on the distance */
     for (size_t i = 0; i < count && strlen(wanted) <= NAME_SIZE_MAX; i++) {
         const char *name;

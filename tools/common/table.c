@@ -24,12 +24,12 @@ static const char ellipsis[] = "\xe2\x80\xa6"; /* U+2026 */
 void rf_table_add(struct rf_table *table, const char *format, ...)
 {
     va_list args;
-    char *text = NULL;
+    char *text = nullptr;
     va_start(args, format);
     RF_MUST_GROW(table->cells, table->count, table->capacity);
     /* Escape control characters: names and keys are untrusted. */
     table->cells[table->count++] =
-        RF_MUST(vasprintf(&text, format, args) < 0 ? NULL : rf_text_escape(text, ""));
+        RF_MUST(vasprintf(&text, format, args) < 0 ? nullptr : rf_text_escape(text, ""));
     va_end(args);
     free(text);
 }
@@ -55,7 +55,7 @@ static void widen(size_t *width, const char *cell)
 /* Widens each column to its widest cell. Columns never shrink here. */
 static void measure(struct rf_table *table)
 {
-    for (size_t i = 0; i < table->columns_count && table->columns[0].title != NULL; i++) {
+    for (size_t i = 0; i < table->columns_count && table->columns[0].title != nullptr; i++) {
         widen(&table->widths[i], table->columns[i].title);
     }
     for (size_t i = 0; i < table->count; i++) {
@@ -72,9 +72,9 @@ static bool may_shrink(const struct rf_table *table, size_t column)
 /* The width of the widest column that can be shortened, or NULL. */
 static size_t *find_widest(struct rf_table *table)
 {
-    size_t *widest = NULL;
+    size_t *widest = nullptr;
     for (size_t i = 0; i < table->columns_count; i++) {
-        if (may_shrink(table, i) && (widest == NULL || table->widths[i] > *widest)) {
+        if (may_shrink(table, i) && (widest == nullptr || table->widths[i] > *widest)) {
             widest = &table->widths[i];
         }
     }
@@ -102,8 +102,8 @@ static void fit(struct rf_table *table, size_t available)
         return;
     }
     size_t excess = total > available ? total - available : 0;
-    size_t *widest = excess <= spare ? find_widest(table) : NULL;
-    for (; excess > 0 && widest != NULL; excess--) {
+    size_t *widest = excess <= spare ? find_widest(table) : nullptr;
+    for (; excess > 0 && widest != nullptr; excess--) {
         --*widest;
         widest = find_widest(table);
     }
@@ -123,14 +123,14 @@ static const char *colour_of(enum rf_column_kind kind, const char *cell)
                   {"leaving", yellow},   {"draining", yellow},   {"joining", yellow},
                   {"unhealthy", red}};
     if (kind == RF_FAULTS) {
-        return strcmp(cell, "0") != 0 ? red : NULL;
+        return strcmp(cell, "0") != 0 ? red : nullptr;
     }
     for (size_t i = 0; kind == RF_STATE && i < sizeof(states) / sizeof(states[0]); i++) {
         if (strcmp(states[i].state, cell) == 0) {
             return states[i].colour;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void print_spaces(size_t count, FILE *stream)
@@ -159,8 +159,8 @@ static void print_cut(const char *text, size_t width, bool keeps_end, FILE *stre
 /* What a column shows of a cell, before it is cut. */
 static const char *shown_text(const struct rf_table *table, size_t column, const char *cell)
 {
-    const char *details = table->columns[column].kind == RF_MESSAGE ? strstr(cell, ": ") : NULL;
-    return details != NULL && width_of(cell) > table->widths[column] ? details + 2 : cell;
+    const char *details = table->columns[column].kind == RF_MESSAGE ? strstr(cell, ": ") : nullptr;
+    return details != nullptr && width_of(cell) > table->widths[column] ? details + 2 : cell;
 }
 
 void rf_table_print_prose(const char *text, size_t width, size_t indent, FILE *stream)
@@ -184,14 +184,14 @@ static void print_cell(const struct rf_table *table, size_t column, const char *
                        bool has_colours, FILE *stream)
 {
     enum rf_column_kind kind = table->columns[column].kind;
-    const char *colour = has_colours ? colour_of(kind, cell) : NULL;
-    (void)fputs(colour != NULL ? colour : "", stream);
+    const char *colour = has_colours ? colour_of(kind, cell) : nullptr;
+    (void)fputs(colour != nullptr ? colour : "", stream);
     if (kind == RF_PROSE) {
         rf_table_print_prose(cell, table->widths[column], indent, stream);
     } else {
         print_cut(cell, table->widths[column], kind != RF_MESSAGE, stream);
     }
-    (void)fputs(colour != NULL ? "\x1b[0m" : "", stream);
+    (void)fputs(colour != nullptr ? "\x1b[0m" : "", stream);
 }
 
 static bool is_right(enum rf_column_kind kind)
@@ -262,7 +262,7 @@ static void print_aligned(struct rf_table *table, const struct rf_terminal *term
         if (begin > 1) {
             (void)fputc('\n', stream);
         }
-        if (table->columns[0].title != NULL && !(is_one_block && table->has_header)) {
+        if (table->columns[0].title != nullptr && !(is_one_block && table->has_header)) {
             print_header(table, begin, end, terminal->has_colours, stream);
         }
         table->has_header = is_one_block;
@@ -295,7 +295,7 @@ void rf_table_print(struct rf_table *table, FILE *stream)
         free(table->cells[i]);
     }
     free(table->cells);
-    table->cells = NULL;
+    table->cells = nullptr;
     table->count = 0;
     table->capacity = 0;
 }

@@ -12,13 +12,14 @@ static bool wants_colours(void)
 {
     const char *refusal = getenv("NO_COLOR");
     const char *kind = getenv("TERM");
-    return (refusal == NULL || refusal[0] == '\0') && kind != NULL && strcmp(kind, "dumb") != 0;
+    return (refusal == nullptr || refusal[0] == '\0') && kind != nullptr &&
+           strcmp(kind, "dumb") != 0;
 }
 
 struct rf_terminal rf_terminal(FILE *stream)
 {
     struct rf_terminal terminal = {.columns = COLUMNS_DEFAULT};
-    struct winsize size = {0};
+    struct winsize size = {};
     int fd = fileno(stream); /* -1 for a memory stream */
     if (fd < 0 || isatty(fd) != 1) {
         return terminal;

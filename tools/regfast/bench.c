@@ -17,7 +17,7 @@
 
 /* Described in the command's help in commands.c. */
 const char *const rf_cli_benchmarks[] = {"load",    "client",  "ceiling", "compare", "scale",
-                                         "members", "respond", "ring",    "local",   NULL};
+                                         "members", "respond", "ring",    "local",   nullptr};
 
 enum { BENCHMARKS_COUNT = sizeof(rf_cli_benchmarks) / sizeof(char *) - 1 };
 
@@ -58,7 +58,7 @@ static int fail_unknown(const char *name)
 {
     const char *meant = rf_suggest(name, rf_cli_benchmarks, BENCHMARKS_COUNT, sizeof(char *));
     const char *quoted = RF_QUOTED(name);
-    return meant != NULL
+    return meant != nullptr
                ? rf_cli_fail(-EINVAL, "unknown benchmark %s; did you mean '%s'?", quoted, meant)
                : rf_cli_fail(-EINVAL, "unknown benchmark %s; regfast bench lists them", quoted);
 }

@@ -52,20 +52,20 @@ static void read_value(struct input *input, const struct rf_option *option, cons
 
 static void read_word(struct input *input, const char *word)
 {
-    if (input->open_option != NULL && rf_option_is_implied(input->open_option, word)) {
-        input->open_option = NULL;
+    if (input->open_option != nullptr && rf_option_is_implied(input->open_option, word)) {
+        input->open_option = nullptr;
     }
-    if (input->open_option != NULL) {
+    if (input->open_option != nullptr) {
         read_value(input, input->open_option, word);
-        input->open_option = NULL;
+        input->open_option = nullptr;
     } else if (!input->has_options_ended && strcmp(word, "--") == 0) {
         input->has_options_ended = true;
     } else if (!input->has_options_ended && word[0] == '-' && word[1] != '\0') {
         const char *value;
         const struct rf_option *option = rf_options_find(input->program->options, word, &value);
-        if (option != NULL && value != NULL) {
+        if (option != nullptr && value != nullptr) {
             read_value(input, option, value);
-        } else if (option != NULL && option->type != RF_OPTION_FLAG) {
+        } else if (option != nullptr && option->type != RF_OPTION_FLAG) {
             input->open_option = option;
         }
     } else if (!input->has_command) {
@@ -109,8 +109,8 @@ static void print_options(const struct input *input, const char *word)
 {
     const char *dashes = word[0] == '-' && word[1] != '\0' && word[1] != '-' ? "-" : "--";
     const char *prefix = word + strspn(word, "-");
-    uint32_t scope = input->command != NULL ? input->command->scope : UINT32_MAX;
-    if (input->command != NULL && input->command->is_pass_through) {
+    uint32_t scope = input->command != nullptr ? input->command->scope : UINT32_MAX;
+    if (input->command != nullptr && input->command->is_pass_through) {
         return;
     }
     for (size_t i = 0; i < input->program->options->count; i++) {
@@ -121,7 +121,7 @@ static void print_options(const struct input *input, const char *word)
         if (is_prefix(prefix, option->name)) {
             print_described(dashes, option->name, option->help);
         }
-        if (option->short_name != NULL && is_prefix(prefix, option->short_name)) {
+        if (option->short_name != nullptr && is_prefix(prefix, option->short_name)) {
             print_described(dashes, option->short_name, option->help);
         }
     }
@@ -133,14 +133,14 @@ static struct regfast_client *open_client(const struct input *input)
     options.connect_timeout_ms = options.call_timeout_ms = QUERY_TIMEOUT_MS;
     options.in_order = 1;
     struct regfast_client *client;
-    return regfast_open(input->server, &options, &client, NULL, 0) == 0 ? client : NULL;
+    return regfast_open(input->server, &options, &client, nullptr, 0) == 0 ? client : nullptr;
 }
 
 static void print_groups(const struct input *input, const char *head, const char *prefix)
 {
     struct regfast_client *client = open_client(input);
     struct regfast_group_list *list;
-    if (client != NULL && regfast_groups(client, &list, NULL, 0) == 0) {
+    if (client != nullptr && regfast_groups(client, &list, nullptr, 0) == 0) {
         for (size_t i = 0; i < list->count; i++) {
             print_word(head, prefix, list->groups[i]->name);
         }
@@ -151,9 +151,9 @@ static void print_groups(const struct input *input, const char *head, const char
 
 static void print_members(const struct input *input, const char *head, const char *prefix)
 {
-    struct regfast_client *client = input->group != NULL ? open_client(input) : NULL;
+    struct regfast_client *client = input->group != nullptr ? open_client(input) : nullptr;
     struct regfast_member_list *list;
-    if (client != NULL && regfast_members(client, input->group, &list, NULL, 0) == 0) {
+    if (client != nullptr && regfast_members(client, input->group, &list, nullptr, 0) == 0) {
         for (size_t i = 0; i < list->count; i++) {
             print_word(head, prefix, list->members[i]->id);
         }
@@ -164,7 +164,7 @@ static void print_members(const struct input *input, const char *head, const cha
 
 static void print_words(const char *const *words, const char *head, const char *prefix)
 {
-    for (size_t i = 0; words != NULL && words[i] != NULL; i++) {
+    for (size_t i = 0; words != nullptr && words[i] != nullptr; i++) {
         print_word(head, prefix, words[i]);
     }
 }
@@ -173,10 +173,10 @@ static void print_words(const char *const *words, const char *head, const char *
 static void print_kind(const struct input *input, const char *kind, const char *head,
                        const char *prefix)
 {
-    static const char *const checks[] = {"tcp", "none", NULL};
+    static const char *const checks[] = {"tcp", "none", nullptr};
     if (is_prefix("GROUP", kind)) {
         print_groups(input, head, prefix);
-    } else if (is_prefix("ID", kind) && input->command != NULL &&
+    } else if (is_prefix("ID", kind) && input->command != nullptr &&
                (input->command->scope & CLI_SCOPE_QUERY) != 0) {
         print_members(input, head, prefix);
     } else if (strcmp(kind, "FILE") == 0 || strcmp(kind, "PATH") == 0) {
@@ -188,7 +188,7 @@ static void print_kind(const struct input *input, const char *kind, const char *
     } else if (strcmp(kind, "CHECK") == 0) {
         print_words(checks, head, prefix);
     } else if (strcmp(kind, "on|off") == 0) {
-        print_words((const char *const[]){"on", "off", NULL}, head, prefix);
+        print_words((const char *const[]){"on", "off", nullptr}, head, prefix);
     } else if (strcmp(kind, "COMMAND") == 0) {
         print_commands(input->program, prefix);
     } else if (strcmp(kind, "BENCHMARK") == 0) {
@@ -200,7 +200,7 @@ static void print_values(const struct input *input, const struct rf_option *opti
                          const char *head, const char *prefix)
 {
     print_words(option->choices, head, prefix);
-    if (option->value_name != NULL) {
+    if (option->value_name != nullptr) {
         print_kind(input, option->value_name, head, prefix);
     }
 }
@@ -208,13 +208,13 @@ static void print_values(const struct input *input, const struct rf_option *opti
 /* The first words of "list | install KEY | use KEY". */
 static void print_alternatives(const char *usage, const char *prefix)
 {
-    while (usage != NULL) {
+    while (usage != nullptr) {
         int size = (int)strcspn(usage, " ");
         char word[WORD_SIZE];
         (void)snprintf(word, sizeof(word), "%.*s", size, usage);
         print_word("", prefix, word);
         const char *bar = strstr(usage, " | ");
-        usage = bar != NULL ? bar + 3 : NULL;
+        usage = bar != nullptr ? bar + 3 : nullptr;
     }
 }
 
@@ -222,11 +222,11 @@ static void print_alternatives(const char *usage, const char *prefix)
 static void print_arguments(const struct input *input, const char *prefix)
 {
     const char *usage = input->command->arguments;
-    if (strstr(usage, " -- PROGRAM") != NULL) {
+    if (strstr(usage, " -- PROGRAM") != nullptr) {
         print_kind(input, input->has_options_ended ? "FILE" : "", "", prefix);
         return;
     }
-    if (strstr(usage, " | ") != NULL) {
+    if (strstr(usage, " | ") != nullptr) {
         if (input->arguments_count == 0) {
             print_alternatives(usage, prefix);
         }
@@ -244,13 +244,13 @@ static void print_arguments(const struct input *input, const char *prefix)
 
 static void print_candidates(const struct input *input, const char *word)
 {
-    const char *value = NULL;
-    if (input->open_option != NULL) {
+    const char *value = nullptr;
+    if (input->open_option != nullptr) {
         print_values(input, input->open_option, "", word);
-    } else if (!input->has_options_ended && word[0] == '-' && strchr(word, '=') != NULL) {
+    } else if (!input->has_options_ended && word[0] == '-' && strchr(word, '=') != nullptr) {
         const struct rf_option *option = rf_options_find(input->program->options, word, &value);
         char *head = RF_MUST(strndup(word, (size_t)(value - word)));
-        if (option != NULL) {
+        if (option != nullptr) {
             print_values(input, option, head, value);
         }
         free(head);
@@ -258,7 +258,7 @@ static void print_candidates(const struct input *input, const char *word)
         print_options(input, word);
     } else if (!input->has_command) {
         print_commands(input->program, word);
-    } else if (input->command != NULL) {
+    } else if (input->command != nullptr) {
         print_arguments(input, word);
     }
 }
@@ -266,10 +266,10 @@ static void print_candidates(const struct input *input, const char *word)
 int rf_cli_complete(const struct cli_options *options)
 {
     const char *variable = getenv(CLI_REGISTRIES_VARIABLE);
-    struct input input = {.program = options->program,
-                          .connection = options->connection,
-                          .server = variable != NULL && variable[0] != '\0' ? variable
-                                                                            : CLI_SERVER_DEFAULT};
+    struct input input = {
+        .program = options->program,
+        .connection = options->connection,
+        .server = variable != nullptr && variable[0] != '\0' ? variable : CLI_SERVER_DEFAULT};
     for (int i = 1; i + 1 < options->arguments_count; i++) { /* the first argument is "--" */
         read_word(&input, options->arguments[i]);
     }

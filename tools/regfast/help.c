@@ -10,7 +10,7 @@
 #include "tools/common/table.h"
 #include "tools/regfast/commands.h"
 
-static const struct rf_column columns[] = {{NULL, RF_VERBATIM}, {NULL, RF_PROSE}};
+static const struct rf_column columns[] = {{nullptr, RF_VERBATIM}, {nullptr, RF_PROSE}};
 
 static void print_options(const struct cli_program *program, uint32_t scope)
 {
@@ -21,12 +21,12 @@ static void print_options(const struct cli_program *program, uint32_t scope)
         if (((is_shared ? CLI_SCOPE_COMMON : option->scope) & scope) == 0) {
             continue;
         }
-        bool has_value = option->value_name != NULL;
-        bool has_short = option->short_name != NULL;
+        bool has_value = option->value_name != nullptr;
+        bool has_short = option->short_name != nullptr;
         rf_table_add(&table, "  -%s%s%s%s%s", option->name, has_short ? ", -" : "",
                      has_short ? option->short_name : "", has_value ? " " : "",
                      has_value ? option->value_name : "");
-        if (option->default_value != NULL) {
+        if (option->default_value != nullptr) {
             rf_table_add(&table, "%s Default: %s.", option->help, option->default_value);
         } else {
             rf_table_add(&table, "%s", option->help);
@@ -67,7 +67,7 @@ static void print_commands(const struct cli_program *program)
 
 void rf_cli_print_help(const struct cli_program *program, const struct cli_command *command)
 {
-    if (command == NULL) {
+    if (command == nullptr) {
         print_commands(program);
         return;
     }
@@ -87,7 +87,7 @@ const struct cli_command *rf_cli_find_command(const struct cli_program *program,
             return &program->commands[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int rf_cli_fail_command(const struct cli_program *program, const char *name)
@@ -110,7 +110,7 @@ int rf_cli_fail_command(const struct cli_program *program, const char *name)
     }
     const char *meant =
         rf_suggest(name, program->commands, program->commands_count, sizeof(program->commands[0]));
-    if (meant != NULL) {
+    if (meant != nullptr) {
         return rf_cli_fail(-EINVAL, "unknown command %s; did you mean '%s'?", RF_QUOTED(name),
                            meant);
     }
@@ -119,10 +119,10 @@ int rf_cli_fail_command(const struct cli_program *program, const char *name)
 
 int rf_cli_help(const struct cli_options *options)
 {
-    const struct cli_command *command = NULL;
+    const struct cli_command *command = nullptr;
     if (options->arguments_count > 0) {
         command = rf_cli_find_command(options->program, options->arguments[0]);
-        if (command == NULL) {
+        if (command == nullptr) {
             return rf_cli_fail_command(options->program, options->arguments[0]);
         }
     }

@@ -33,10 +33,10 @@ static int check_usage(const struct cli_command *command, int arguments_count)
 {
     const struct rf_option *stray =
         rf_options_out_of_scope(rf_cli_program.options, &given, command->scope);
-    if (stray != NULL && command->name == NULL) {
+    if (stray != nullptr && command->name == nullptr) {
         return rf_cli_fail(-EINVAL, "option -%s needs a command; see regfast help", stray->name);
     }
-    if (stray != NULL) {
+    if (stray != nullptr) {
         return rf_cli_fail(-EINVAL, "option -%s does not apply to '%s'; see regfast %s --help",
                            stray->name, command->name, command->name);
     }
@@ -77,7 +77,7 @@ static int read_own_weight(void)
 static int check_credentials(void)
 {
     const struct rf_credentials_options options = RF_CREDENTIALS_OPTIONS(&rf_cli_values.connection);
-    struct rf_credentials credentials = {0};
+    struct rf_credentials credentials = {};
     struct rf_error err;
     const int code = rf_credentials_init(&credentials, &options, &err);
     rf_credentials_fini(&credentials);
@@ -89,7 +89,8 @@ static int read_lease(void)
 {
     struct cli_options *values = &rf_cli_values;
     const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(&values->connection);
-    values->lease |= rf_credentials_have_token(&credentials) && values->gossip.keyring_file == NULL;
+    values->lease |=
+        rf_credentials_have_token(&credentials) && values->gossip.keyring_file == nullptr;
     if (!values->lease && (values->ttl_ms > 0 || values->close_grace_ms > 0)) {
         return rf_cli_fail(-EINVAL, "-ttl and -close-grace need -lease");
     }
@@ -111,8 +112,8 @@ static int read_lease(void)
                                            .server_name = credentials.server_name,
                                            .token_file = credentials.token_file,
                                            .no_discovery = values->no_discovery};
-    values->registration.lease = values->lease ? &lease : NULL;
-    values->registration.gossip = values->lease ? NULL : &values->gossip;
+    values->registration.lease = values->lease ? &lease : nullptr;
+    values->registration.gossip = values->lease ? nullptr : &values->gossip;
     return values->lease ? check_credentials() : CLI_OK;
 }
 
@@ -122,16 +123,16 @@ static int read_piped_token(void)
     static char token[RF_TOKEN_SIZE_MAX + 1];
     struct regfast_options *connection = &rf_cli_values.connection;
     const char *path =
-        connection->token_file != NULL ? connection->token_file : getenv("REGFAST_TOKEN_FILE");
+        connection->token_file != nullptr ? connection->token_file : getenv("REGFAST_TOKEN_FILE");
     struct stat status;
-    if (path == NULL || stat(path, &status) < 0 || S_ISREG(status.st_mode) ||
+    if (path == nullptr || stat(path, &status) < 0 || S_ISREG(status.st_mode) ||
         S_ISDIR(status.st_mode)) {
         return CLI_OK;
     }
     /* Standard input may be a socket, or another user's pipe. Neither can be opened again. */
     const bool is_stdin = strcmp(path, "/dev/stdin") == 0;
     FILE *pipe = is_stdin ? stdin : fopen(path, "re");
-    if (pipe == NULL) {
+    if (pipe == nullptr) {
         return CLI_OK; /* the library reports that */
     }
     char line[RF_TOKEN_FILE_SIZE_MAX + RF_LINE_EXTRA_SIZE];
@@ -154,7 +155,7 @@ static int read_piped_token(void)
     if (code < 0 || rf_token_parse(line, token, &err) < 0) {
         return rf_cli_fail(-EINVAL, "token file '%s': %s", path, err.text);
     }
-    connection->token_file = NULL;
+    connection->token_file = nullptr;
     connection->token = token;
     return CLI_OK;
 }
@@ -164,7 +165,7 @@ static int read_registries_variable(void)
     const char *value = getenv(CLI_REGISTRIES_VARIABLE);
     const char *unused;
     struct rf_error err;
-    if (!rf_cli_values.has_server && value != NULL && value[0] != '\0' &&
+    if (!rf_cli_values.has_server && value != nullptr && value[0] != '\0' &&
         rf_options_set(rf_options_find(rf_cli_program.options, "-registries", &unused), value,
                        &err) < 0) {
         return rf_cli_fail(-EINVAL, CLI_REGISTRIES_VARIABLE ": %s", err.text);
@@ -184,7 +185,7 @@ static int join_meta(const char **ret_text)
         code = rf_meta_pair_parse(list->texts[i], &pairs[i], &err);
     }
     size_t count = list->count;
-    if (rf_cli_values.match.zone != NULL) {
+    if (rf_cli_values.match.zone != nullptr) {
         pairs[count++] =
             (struct rf_meta_pair){rf_slice_text("zone"), rf_slice_text(rf_cli_values.match.zone)};
     }
@@ -211,7 +212,7 @@ static int read_meta(void)
 {
     static struct rf_meta_strings strings;
     static struct regfast_meta meta[RF_META_PAIRS_MAX];
-    const char *text = NULL;
+    const char *text = nullptr;
     if (join_meta(&text) != CLI_OK) {
         return CLI_USAGE;
     }
@@ -236,7 +237,7 @@ static int check_slow_start(void)
 static int refuse_key_variable(void)
 {
     struct rf_error err;
-    if (getenv(RF_KEY_VARIABLE) == NULL) {
+    if (getenv(RF_KEY_VARIABLE) == nullptr) {
         return CLI_OK;
     }
     return rf_cli_fail(rf_options_refuse_key(RF_KEY_VARIABLE, &err), "%s", err.text);
@@ -260,7 +261,7 @@ static void warn_unless_current(int status)
 
 static int run_command(const struct cli_command *command, int arguments_count, char **arguments)
 {
-    if (rf_cli_values.admin == NULL && !rf_cli_values.has_server) {
+    if (rf_cli_values.admin == nullptr && !rf_cli_values.has_server) {
         rf_cli_values.admin = getenv("REGFAST_ADMIN");
     }
     if ((command->scope & (CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER)) != 0 &&
@@ -311,8 +312,8 @@ static bool is_help(const char *word)
 static int run_pass_through(int argc, char **argv)
 {
     const struct cli_command *command =
-        argc > 1 ? rf_cli_find_command(&rf_cli_program, argv[1]) : NULL;
-    if (command == NULL || !command->is_pass_through) {
+        argc > 1 ? rf_cli_find_command(&rf_cli_program, argv[1]) : nullptr;
+    if (command == nullptr || !command->is_pass_through) {
         return -1;
     }
     if (argc > 2 && is_help(argv[2])) {
@@ -341,7 +342,7 @@ static int run(int argc, char **argv)
     /* The default command. */
     static const struct cli_command overview = {.run = rf_cli_overview,
                                                 .scope = CLI_SCOPE_QUERY | CLI_SCOPE_FILTER};
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int status = run_pass_through(argc, argv);
     if (status >= 0) {
         return status;
@@ -361,11 +362,11 @@ static int run(int argc, char **argv)
     }
     const struct cli_command *command =
         count > 0 ? rf_cli_find_command(&rf_cli_program, argv[0]) : &overview;
-    if (command == NULL) {
+    if (command == nullptr) {
         return rf_cli_fail_command(&rf_cli_program, argv[0]);
     }
     if (rf_cli_values.help) {
-        rf_cli_print_help(&rf_cli_program, count > 0 ? command : NULL);
+        rf_cli_print_help(&rf_cli_program, count > 0 ? command : nullptr);
         return CLI_OK;
     }
     int arguments_count = count > 0 ? count - 1 : 0;

@@ -38,7 +38,7 @@ static void default_id(const char *bind, char ret_id[RF_GOSSIP_OWN_NAME_SIZE_MAX
     /* The port distinguishes registries on one host; with port 0, the process id does. */
     struct rf_host_port host_port;
     unsigned number = (unsigned)getpid();
-    if (rf_host_port_parse_bind(bind, RF_GOSSIP_PORT_DEFAULT, &host_port, NULL) == 0 &&
+    if (rf_host_port_parse_bind(bind, RF_GOSSIP_PORT_DEFAULT, &host_port, nullptr) == 0 &&
         host_port.port != 0) {
         number = host_port.port;
     }
@@ -47,7 +47,7 @@ static void default_id(const char *bind, char ret_id[RF_GOSSIP_OWN_NAME_SIZE_MAX
 
 static int set_id(struct rf_registry_config *config, struct rf_error *err)
 {
-    if (config->gossip.name == NULL) {
+    if (config->gossip.name == nullptr) {
         default_id(config->gossip.bind, config->id);
         config->gossip.name = config->id;
     }
@@ -57,7 +57,7 @@ static int set_id(struct rf_registry_config *config, struct rf_error *err)
 
 static int check_label(const char *label, struct rf_error *err)
 {
-    if (label != NULL && strlen(label) > RF_GOSSIP_LABEL_SIZE_MAX) {
+    if (label != nullptr && strlen(label) > RF_GOSSIP_LABEL_SIZE_MAX) {
         return rf_error_set(err, -EINVAL, "option -label: label of %zu bytes, allowed 0..%d",
                             strlen(label), RF_GOSSIP_LABEL_SIZE_MAX);
     }
@@ -66,7 +66,7 @@ static int check_label(const char *label, struct rf_error *err)
 
 static int set_seeds(struct rf_registry_config *config, struct rf_error *err)
 {
-    if (config->registries == NULL) {
+    if (config->registries == nullptr) {
         return 0;
     }
     config->seeds_text = rf_strdup(config->registries);
@@ -84,14 +84,14 @@ static int set_seeds(struct rf_registry_config *config, struct rf_error *err)
 static void default_addresses(struct rf_registry_config *config)
 {
     struct rf_gossip_config *gossip = &config->gossip;
-    gossip->is_local_by_default = config->server.addr == NULL && gossip->bind == NULL &&
-                                  config->advertise == NULL && gossip->advertise == NULL &&
-                                  config->registries == NULL &&
-                                  config->security_options.secure_dir == NULL;
-    if (config->server.addr == NULL) {
+    gossip->is_local_by_default = config->server.addr == nullptr && gossip->bind == nullptr &&
+                                  config->advertise == nullptr && gossip->advertise == nullptr &&
+                                  config->registries == nullptr &&
+                                  config->security_options.secure_dir == nullptr;
+    if (config->server.addr == nullptr) {
         config->server.addr = gossip->is_local_by_default ? "127.0.0.1:9800" : ":9800";
     }
-    if (gossip->bind == NULL) {
+    if (gossip->bind == nullptr) {
         gossip->bind = gossip->is_local_by_default ? "127.0.0.1:7370" : ":7370";
     }
 }
@@ -100,7 +100,7 @@ static void default_addresses(struct rf_registry_config *config)
 static void set_addr(struct rf_registry_config *config)
 {
     struct rf_host_port host_port;
-    if (rf_host_port_parse_bind(config->server.addr, 0, &host_port, NULL) < 0) {
+    if (rf_host_port_parse_bind(config->server.addr, 0, &host_port, nullptr) < 0) {
         config->addr_text = rf_asprintf("%s:%d", config->server.addr, RF_REGISTRY_PORT_DEFAULT);
         config->server.addr = config->addr_text;
     }
@@ -110,7 +110,8 @@ static void set_addr(struct rf_registry_config *config)
 static bool covers(const char *host, const char *other)
 {
     return strcmp(host, other) == 0 || host[0] == '\0' ||
-           (rf_host_is_any(host) && (strchr(host, ':') != NULL || strchr(other, ':') == NULL));
+           (rf_host_is_any(host) &&
+            (strchr(host, ':') != nullptr || strchr(other, ':') == nullptr));
 }
 
 /* Gives a clearer error than EADDRINUSE. */
@@ -145,7 +146,7 @@ static int check_host_probes(const struct rf_registry_config *config, struct rf_
 
 static void set_admin(struct rf_registry_config *config)
 {
-    if (config->admin == NULL && config->data_dir != NULL) {
+    if (config->admin == nullptr && config->data_dir != nullptr) {
         config->admin_text = rf_asprintf("%s/admin.sock", config->data_dir);
         config->admin = config->admin_text;
     }
@@ -153,7 +154,8 @@ static void set_admin(struct rf_registry_config *config)
 
 static int set_busy_poll(struct rf_registry_config *config, struct rf_error *err)
 {
-    if (config->busy_poll == NULL) { /* polling would use up a quota, and then all threads wait */
+    if (config->busy_poll ==
+        nullptr) { /* polling would use up a quota, and then all threads wait */
         config->busy_poll = config->server.cpu_quota != 0 ? "0" : "adaptive";
     }
     int ret = rf_busy_poll_parse(config->busy_poll, &config->server.busy_poll_us, err);
@@ -172,15 +174,15 @@ static int refuse_argument(const char *argument, struct rf_error *err)
     }
     const size_t size = strcspn(name, "=");
     for (size_t i = 0; i < options->count; i++) {
-        if (options->table[i].parent == NULL && strlen(options->table[i].name) == size &&
+        if (options->table[i].parent == nullptr && strlen(options->table[i].name) == size &&
             memcmp(options->table[i].name, name, size) == 0) {
             return rf_error_set(err, -EINVAL, "unexpected argument %s (did you mean -%s?)", quoted,
                                 options->table[i].name);
         }
     }
-    const bool is_address = strpbrk(argument, ".:") != NULL;
+    const bool is_address = strpbrk(argument, ".:") != nullptr;
     return rf_error_set(err, -EINVAL, "unexpected argument %s%s", quoted,
-                        rf_registry_values->registries != NULL && is_address
+                        rf_registry_values->registries != nullptr && is_address
                             ? " (separate the addresses of -registries with commas)"
                             : "");
 }
@@ -214,7 +216,7 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
     default_addresses(config);
     set_addr(config);
     set_admin(config);
-    config->is_placement_given = config->placement != NULL;
+    config->is_placement_given = config->placement != nullptr;
     if (!config->is_placement_given) {
         config->placement = "v2";
     }
@@ -233,7 +235,7 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
         (void)rf_config_sources_locate(&config->sources, ret, err);
         rf_registry_config_fini(config);
     }
-    config->allow_leases |= config->security.tokens != NULL;
+    config->allow_leases |= config->security.tokens != nullptr;
     return ret;
 }
 
@@ -241,18 +243,18 @@ void rf_registry_config_fini(struct rf_registry_config *config)
 {
     rf_config_sources_fini(&config->sources);
     free(config->addr_text);
-    config->addr_text = NULL;
+    config->addr_text = nullptr;
     free(config->admin_text);
-    config->admin_text = NULL;
+    config->admin_text = nullptr;
     free(config->seeds_text);
-    config->seeds_text = NULL;
+    config->seeds_text = nullptr;
     rf_security_options_fini(&config->security_options);
     rf_etcd_options_fini(&config->etcd);
 }
 
 static int check_start(const struct rf_registry_config *config, struct rf_error *err)
 {
-    struct rf_security *security = NULL;
+    struct rf_security *security = nullptr;
     int ret =
         rf_security_options_load(&config->security_options, &config->security, &security, err);
     rf_security_release(security);
@@ -263,7 +265,7 @@ static int check_start(const struct rf_registry_config *config, struct rf_error 
     if (ret < 0) {
         return ret;
     }
-    if (config->gossip.keyring_file != NULL) {
+    if (config->gossip.keyring_file != nullptr) {
         ret = rf_gossip_keyring_check(config->gossip.keyring_file, err);
         if (ret < 0) {
             return rf_error_prefix(err, ret, "option -keyring-file");
@@ -327,7 +329,7 @@ static const char *derived_default(const struct rf_registry_config *config,
     if (option->text == &rf_registry_values->etcd.lease_store) {
         return config->etcd.is_store ? "etcd" : "embedded";
     }
-    return option->text == &rf_registry_values->admin ? config->admin : NULL;
+    return option->text == &rf_registry_values->admin ? config->admin : nullptr;
 }
 
 void rf_registry_config_print(const struct rf_registry_config *config, FILE *stream)
@@ -346,7 +348,7 @@ int rf_registry_config_advertised(const struct rf_registry_config *config, uint1
                                   char ret_text[RF_REGISTRY_ADDRESS_SIZE], struct rf_error *err)
 {
     struct rf_host_port host_port;
-    const char *text = config->advertise != NULL ? config->advertise : config->server.addr;
+    const char *text = config->advertise != nullptr ? config->advertise : config->server.addr;
     int ret = rf_host_port_parse_bind(text, port, &host_port, err);
     if (ret < 0) {
         return ret;
@@ -354,7 +356,7 @@ int rf_registry_config_advertised(const struct rf_registry_config *config, uint1
     if (host_port.port == 0) {
         host_port.port = port;
     }
-    bool is_ipv6 = strchr(host_port.host, ':') != NULL;
+    bool is_ipv6 = strchr(host_port.host, ':') != nullptr;
     if (strlen(host_port.host) > RF_NAME_SIZE_MAX - strlen("[]:65535")) {
         return rf_error_set(err, -EINVAL, "address to advertise: host of %zu bytes, allowed %zu",
                             strlen(host_port.host), RF_NAME_SIZE_MAX - strlen("[]:65535"));

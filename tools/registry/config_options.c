@@ -14,16 +14,16 @@ static char setting_help[RF_GOSSIP_SETTINGS_COUNT][512]; /* filled before it is 
 
 /* Indexed by enum value, because the parser stores the index. */
 static const char *const io_choices[] = {
-    [RF_IO_AUTO] = "auto", [RF_IO_URING] = "uring", [RF_IO_EPOLL] = "epoll", NULL};
+    [RF_IO_AUTO] = "auto", [RF_IO_URING] = "uring", [RF_IO_EPOLL] = "epoll", nullptr};
 static const char *const log_level_choices[] = {[RF_LOG_ERROR] = "error",
                                                 [RF_LOG_WARN] = "warn",
                                                 [RF_LOG_INFO] = "info",
                                                 [RF_LOG_DEBUG] = "debug",
-                                                NULL};
+                                                nullptr};
 
-static const char *const plaintext_choices[] = {"refuse", "allow", NULL};
-static const char *const family_choices[] = {"ipv4", "ipv6", NULL};
-static const char *const lease_store_choices[] = {"embedded", "etcd", NULL};
+static const char *const plaintext_choices[] = {"refuse", "allow", nullptr};
+static const char *const family_choices[] = {"ipv4", "ipv6", nullptr};
+static const char *const lease_store_choices[] = {"embedded", "etcd", nullptr};
 
 /* Sections of -help-all. -help shows only the first. */
 enum {

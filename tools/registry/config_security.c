@@ -30,7 +30,7 @@ static void set_secure_paths(struct rf_security_options *options,
                       sizeof(options->secure_paths) / sizeof(char *),
                   "storage for each path");
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
-        if (*files[i].path == NULL) {
+        if (*files[i].path == nullptr) {
             options->secure_paths[i] = rf_asprintf("%s/%s", options->secure_dir, files[i].name);
             *files[i].path = options->secure_paths[i];
         }
@@ -41,22 +41,22 @@ int rf_security_options_apply(struct rf_security_options *options,
                               struct rf_security_config *security, struct rf_gossip_config *gossip,
                               struct rf_error *err)
 {
-    if ((security->tls.cert == NULL) != (security->tls.key == NULL)) {
+    if ((security->tls.cert == nullptr) != (security->tls.key == nullptr)) {
         return rf_error_set(err, -EINVAL, "options -tls-cert and -tls-key: give both, or neither");
     }
-    if (options->secure_dir != NULL) {
+    if (options->secure_dir != nullptr) {
         set_secure_paths(options, security, gossip);
     }
-    const bool has_key = gossip->keyring_file != NULL;
-    if (gossip->encryption != RF_ENCRYPTION_REQUIRE && (!has_key || security->tokens != NULL)) {
+    const bool has_key = gossip->keyring_file != nullptr;
+    if (gossip->encryption != RF_ENCRYPTION_REQUIRE && (!has_key || security->tokens != nullptr)) {
         return rf_error_set(err, -EINVAL, "option -gossip-encryption %s %s",
                             rf_encryption_names[gossip->encryption],
                             has_key ? "lets anyone change the cluster by gossip, despite the "
                                       "tokens: finish turning on encryption first"
                                     : "needs a key: add -keyring-file");
     }
-    gossip->locks_keys = security->tokens != NULL;
-    if (security->tokens != NULL && !has_key) {
+    gossip->locks_keys = security->tokens != nullptr;
+    if (security->tokens != nullptr && !has_key) {
         return rf_error_set(err, -EINVAL,
                             "option -tokens-file needs a gossip key, or anyone could change the "
                             "cluster by gossip: add -keyring-file, or use -secure-dir");
@@ -111,7 +111,7 @@ int rf_security_options_check(const struct rf_security_options *options, const c
     for (size_t i = 0; i < sizeof(options->secure_paths) / sizeof(char *); i++) {
         is_in_directory |= path == options->secure_paths[i];
     }
-    if (path == NULL || !is_in_directory) {
+    if (path == nullptr || !is_in_directory) {
         return 0;
     }
     int code = check_directory(options->secure_dir, err);
@@ -139,6 +139,6 @@ void rf_security_options_fini(struct rf_security_options *options)
 {
     for (size_t i = 0; i < sizeof(options->secure_paths) / sizeof(char *); i++) {
         free(options->secure_paths[i]);
-        options->secure_paths[i] = NULL;
+        options->secure_paths[i] = nullptr;
     }
 }

@@ -24,11 +24,11 @@ enum {
 static const struct rf_option *find(const struct rf_options *options, const char *name)
 {
     for (size_t i = 0; i < options->count; i++) {
-        if (options->table[i].parent == NULL && strcmp(options->table[i].name, name) == 0) {
+        if (options->table[i].parent == nullptr && strcmp(options->table[i].name, name) == 0) {
             return &options->table[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* No shell reads a line of the file, or of Docker's --env-file, so quotes and spaces would stay. */
@@ -41,7 +41,7 @@ static int check_plain(const struct rf_option *option, const char *name, const c
         return rf_error_set(err, -EINVAL, "%s: write the value without quotes", name);
     }
     /* The entries of a list are trimmed, and other types have stricter checks. */
-    if (option->type == RF_OPTION_TEXT && strchr(option->value_name, ',') == NULL &&
+    if (option->type == RF_OPTION_TEXT && strchr(option->value_name, ',') == nullptr &&
         rf_text_is_padded(value)) {
         return rf_error_set(
             err, -EINVAL, "%s: %s begins or ends with a space or an invisible character; remove it",
@@ -63,7 +63,7 @@ static struct rf_slice setting_of(const char *line)
 {
     line += strspn(line, " \t\f\v");
     size_t size = 0;
-    while (line[size] != '\0' && (strchr("#;", line[size]) == NULL ||
+    while (line[size] != '\0' && (strchr("#;", line[size]) == nullptr ||
                                   (size > 0 && !isblank((unsigned char)line[size - 1])))) {
         size++;
     }
@@ -78,7 +78,7 @@ static char *next_line(char *text, int size, void *context)
     struct rf_error *err = &reader->error;
     const int code = err->code < 0 ? 0 : rf_lines_next(&reader->lines, err);
     if (code <= 0 && code != RF_ELIMIT) { /* the remedy for a long line is below */
-        return NULL;
+        return nullptr;
     }
     const struct rf_slice setting = setting_of(reader->lines.text);
     if (reader->lines.number > LINES_MAX) {
@@ -112,10 +112,10 @@ static int refuse_name(const struct rf_options *options, const char *name, struc
         return rf_options_refuse_key(name, err);
     }
     const struct rf_option *similar = rf_options_suggest(options, name);
-    if (similar == NULL) {
+    if (similar == nullptr) {
         return rf_error_set(err, -EINVAL, "unknown option '%s'; -help-all lists all", name);
     }
-    return similar->parent != NULL
+    return similar->parent != nullptr
                ? rf_error_set(err, -EINVAL, "unknown option '%s', perhaps %s = %s=VALUE", name,
                               similar->parent, similar->name)
                : rf_error_set(err, -EINVAL, "unknown option '%s', perhaps %s", name, similar->name);
@@ -148,8 +148,8 @@ static int on_setting(void *context, const char *section, const char *name, cons
     struct reader *reader = context;
     const struct rf_options *options = reader->sources->options;
     const struct rf_option *option = find(options, name);
-    reader->error.code = option != NULL ? add_setting(reader, option, value)
-                                        : refuse_name(options, name, &reader->error);
+    reader->error.code = option != nullptr ? add_setting(reader, option, value)
+                                           : refuse_name(options, name, &reader->error);
     return 1; /* inih reports only its own syntax errors */
 }
 
@@ -164,11 +164,11 @@ static int read_file(struct rf_config_sources *sources, const char *path, bool m
                      struct rf_error *err)
 {
     FILE *file = fopen(path, "re");
-    if (file == NULL) {
+    if (file == nullptr) {
         return errno == ENOENT && may_be_missing ? 0 : refuse_file(path, -errno, err);
     }
     char line[LINE_SIZE_MAX + RF_LINE_EXTRA_SIZE];
-    struct reader reader = {sources, {.file = file, .text = line, .size_max = LINE_SIZE_MAX}, {0}};
+    struct reader reader = {sources, {.file = file, .text = line, .size_max = LINE_SIZE_MAX}, {}};
     sources->path = path;
     const int bad_line = ini_parse_stream(next_line, &reader, on_setting, &reader);
     const int code = ferror(file) ? reader.error.code : bad_line < 0 ? -ENOMEM : 0;
@@ -190,7 +190,7 @@ static int read_file(struct rf_config_sources *sources, const char *path, bool m
 static const char *variable_of(const struct rf_option *option, char name[RF_OPTION_NAME_SIZE])
 {
     (void)snprintf(name, RF_OPTION_NAME_SIZE, PREFIX "%s",
-                   option->parent != NULL ? option->parent : option->name);
+                   option->parent != nullptr ? option->parent : option->name);
     for (char *at = name; *at != '\0'; at++) {
         *at = (char)(*at == '-' ? '_' : toupper((unsigned char)*at));
     }
@@ -201,7 +201,7 @@ static const char *variable_of(const struct rf_option *option, char name[RF_OPTI
 static const char *get_variable(const char *name)
 {
     const char *value = getenv(name);
-    return value != NULL && value[0] != '\0' ? value : NULL;
+    return value != nullptr && value[0] != '\0' ? value : nullptr;
 }
 
 static int read_variable(struct rf_config_sources *sources, size_t index, struct rf_error *err)
@@ -209,12 +209,12 @@ static int read_variable(struct rf_config_sources *sources, size_t index, struct
     const struct rf_option *option = &sources->options->table[index];
     char name[RF_OPTION_NAME_SIZE];
     const char *value = get_variable(variable_of(option, name));
-    if (value == NULL && getenv(name) != NULL &&
+    if (value == nullptr && getenv(name) != nullptr &&
         (option->scope & RF_CONFIG_SOURCES_SECURITY) != 0) {
         return rf_error_set(err, -EINVAL, "%s is set but empty: give it a value, or unset it",
                             name);
     }
-    if (value == NULL || option->parent != NULL ||
+    if (value == nullptr || option->parent != nullptr ||
         (option->scope & RF_CONFIG_SOURCES_NO_VARIABLE) != 0) {
         return 0;
     }
@@ -231,28 +231,28 @@ static const struct rf_option *misspelled_option(const struct rf_options *option
                                                  const char *entry)
 {
     if (strncmp(entry, PREFIX, strlen(PREFIX)) != 0) {
-        return NULL;
+        return nullptr;
     }
     char variable[RF_OPTION_NAME_SIZE];
     (void)snprintf(variable, sizeof(variable), "%.*s", (int)strcspn(entry, "="), entry);
-    if (strstr(variable, "_PORT") != NULL || strstr(variable, "_SERVICE_") != NULL) {
-        return NULL; /* Kubernetes sets these for each service whose name begins with regfast */
+    if (strstr(variable, "_PORT") != nullptr || strstr(variable, "_SERVICE_") != nullptr) {
+        return nullptr; /* Kubernetes sets these for each service whose name begins with regfast */
     }
     if (strcmp(variable, PREFIX "TOKEN_FILE") == 0 || strcmp(variable, PREFIX "CA") == 0) {
-        return NULL; /* for the clients in the same shell */
+        return nullptr; /* for the clients in the same shell */
     }
     char *name = variable + strlen(PREFIX);
     for (char *at = name; *at != '\0'; at++) {
         *at = (char)(*at == '_' ? '-' : tolower((unsigned char)*at));
     }
-    return find(options, name) == NULL ? rf_options_suggest(options, name) : NULL;
+    return find(options, name) == nullptr ? rf_options_suggest(options, name) : nullptr;
 }
 
 bool rf_config_sources_find_typo(const struct rf_config_sources *sources, struct rf_error *hint)
 {
-    for (char **entry = environ; *entry != NULL; entry++) {
+    for (char **entry = environ; *entry != nullptr; entry++) {
         const struct rf_option *option = misspelled_option(sources->options, *entry);
-        if (option != NULL) {
+        if (option != nullptr) {
             char name[RF_OPTION_NAME_SIZE];
             (void)rf_error_set(hint, -EINVAL, "the variable %.*s is ignored, perhaps %s",
                                (int)strcspn(*entry, "="), *entry, variable_of(option, name));
@@ -267,12 +267,12 @@ bool rf_config_sources_find_typo(const struct rf_config_sources *sources, struct
 int rf_config_sources_read(struct rf_config_sources *sources, const char *path,
                            struct rf_error *err)
 {
-    if (getenv(RF_KEY_VARIABLE) != NULL) {
+    if (getenv(RF_KEY_VARIABLE) != nullptr) {
         return rf_options_refuse_key(RF_KEY_VARIABLE, err);
     }
-    path = path != NULL ? path : get_variable(PREFIX "CONFIG");
+    path = path != nullptr ? path : get_variable(PREFIX "CONFIG");
     int code = 0;
-    if (path == NULL) {
+    if (path == nullptr) {
         code = read_file(sources, RF_CONFIG_SOURCES_PATH_DEFAULT, true, err);
     } else if (strcmp(path, "none") != 0) {
         code = read_file(sources, path, false, err);
@@ -282,7 +282,7 @@ int rf_config_sources_read(struct rf_config_sources *sources, const char *path,
     }
     for (size_t i = 0; code == 0 && i < sources->options->count; i++) {
         const char *argument = rf_options_given_text(&sources->arguments, i);
-        if (argument != NULL) {
+        if (argument != nullptr) {
             code = rf_options_set(&sources->options->table[i], argument, err);
         }
     }
@@ -304,7 +304,7 @@ const char *rf_config_sources_value(const struct rf_config_sources *sources, siz
                                   rf_options_given_text(&sources->settings, index),
                                   option->default_value};
     for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
-        if (values[i] != NULL) {
+        if (values[i] != nullptr) {
             return values[i];
         }
     }
@@ -315,14 +315,14 @@ const char *rf_config_sources_value(const struct rf_config_sources *sources, siz
 static const char *origin_of(const struct rf_config_sources *sources, size_t index,
                              char origin[ORIGIN_SIZE])
 {
-    if (rf_options_given_text(&sources->arguments, index) != NULL) {
-        return NULL;
+    if (rf_options_given_text(&sources->arguments, index) != nullptr) {
+        return nullptr;
     }
-    if (rf_options_given_text(&sources->variables, index) != NULL) {
+    if (rf_options_given_text(&sources->variables, index) != nullptr) {
         return variable_of(&sources->options->table[index], origin);
     }
-    if (rf_options_given_text(&sources->settings, index) == NULL) {
-        return NULL;
+    if (rf_options_given_text(&sources->settings, index) == nullptr) {
+        return nullptr;
     }
     (void)snprintf(origin, ORIGIN_SIZE, "%s:%d", sources->path,
                    sources->settings.values[index].line);
@@ -333,8 +333,8 @@ static const char *origin_of(const struct rf_config_sources *sources, size_t ind
 static bool mentions(const char *text, const struct rf_option *option)
 {
     char word[RF_OPTION_NAME_SIZE];
-    (void)snprintf(word, sizeof(word), "%s%s", option->parent != NULL ? "" : "-", option->name);
-    for (const char *at = text; (at = strstr(at, word)) != NULL; at++) {
+    (void)snprintf(word, sizeof(word), "%s%s", option->parent != nullptr ? "" : "-", option->name);
+    for (const char *at = text; (at = strstr(at, word)) != nullptr; at++) {
         if ((at == text || at[-1] == ' ') && strspn(at, NAME_CHARACTERS) == strlen(word)) {
             return true;
         }
@@ -345,10 +345,10 @@ static bool mentions(const char *text, const struct rf_option *option)
 int rf_config_sources_locate(const struct rf_config_sources *sources, int code,
                              struct rf_error *err)
 {
-    for (size_t i = 0; err != NULL && i < sources->options->count; i++) {
+    for (size_t i = 0; err != nullptr && i < sources->options->count; i++) {
         char origin[ORIGIN_SIZE];
         if (mentions(err->text, &sources->options->table[i]) &&
-            origin_of(sources, i, origin) != NULL) {
+            origin_of(sources, i, origin) != nullptr) {
             (void)rf_error_prefix(err, code, "%s", origin);
         }
     }
@@ -360,17 +360,17 @@ void rf_config_sources_print(const struct rf_config_sources *sources, size_t ind
 {
     const struct rf_option *option = &sources->options->table[index];
     const char *value = rf_config_sources_value(sources, index);
-    if (value[0] == '\0' && effective != NULL) {
+    if (value[0] == '\0' && effective != nullptr) {
         value = effective;
     }
     char origin[ORIGIN_SIZE];
     const char *source = origin_of(sources, index, origin);
-    if (source == NULL) {
-        source =
-            rf_options_given_text(&sources->arguments, index) != NULL ? "command line" : "default";
+    if (source == nullptr) {
+        source = rf_options_given_text(&sources->arguments, index) != nullptr ? "command line"
+                                                                              : "default";
     }
     const int used =
-        option->parent != NULL
+        option->parent != nullptr
             ? fprintf(stream, "%s = %s=%s", option->parent, option->name, value)
             : fprintf(stream, "%s%s = %s", value[0] == '\0' ? "#" : "", option->name, value);
     (void)fprintf(stream, "%*s # %s\n", used < SOURCE_COLUMN ? SOURCE_COLUMN - used : 0, "",
@@ -381,8 +381,8 @@ void rf_config_sources_log_variables(const struct rf_config_sources *sources,
                                      const struct rf_log *log)
 {
     for (size_t i = 0; i < sources->options->count; i++) {
-        if (rf_options_given_text(&sources->variables, i) != NULL &&
-            rf_options_given_text(&sources->arguments, i) == NULL) {
+        if (rf_options_given_text(&sources->variables, i) != nullptr &&
+            rf_options_given_text(&sources->arguments, i) == nullptr) {
             const struct rf_option *option = &sources->options->table[i];
             char name[RF_OPTION_NAME_SIZE];
             rf_log(log, RF_LOG_INFO, "configured option=%s variable=%s", option->name,

@@ -17,14 +17,14 @@ static int64_t read_number(const char *mount, const char *cgroup, const char *na
     char *path = rf_asprintf("%s%s/%s", mount, cgroup, name);
     FILE *file = fopen(path, "re");
     free(path);
-    if (file == NULL) {
+    if (file == nullptr) {
         return 0;
     }
     char line[64];
     char *rest = fgets(line, sizeof(line), file);
     (void)fclose(file);
     int64_t number = 0;
-    for (int i = 0; rest != NULL && i <= index; i++) {
+    for (int i = 0; rest != nullptr && i <= index; i++) {
         number = strtoll(rest, &rest, 10);
     }
     return number;
@@ -47,7 +47,7 @@ static unsigned quota_of(const char *cgroup, bool is_v2)
 static unsigned lowest_quota(char *cgroup, bool is_v2)
 {
     unsigned lowest = quota_of(cgroup, is_v2);
-    for (char *slash; (slash = strrchr(cgroup, '/')) != NULL;) {
+    for (char *slash; (slash = strrchr(cgroup, '/')) != nullptr;) {
         *slash = '\0';
         const unsigned quota = quota_of(cgroup, is_v2);
         lowest = MIN(lowest, quota);
@@ -57,7 +57,7 @@ static unsigned lowest_quota(char *cgroup, bool is_v2)
 
 static bool has_cpu(char *controllers)
 {
-    for (const char *name; (name = strsep(&controllers, ",")) != NULL;) {
+    for (const char *name; (name = strsep(&controllers, ",")) != nullptr;) {
         if (strcmp(name, "cpu") == 0) {
             return true;
         }
@@ -68,17 +68,17 @@ static bool has_cpu(char *controllers)
 unsigned rf_cpu_quota(void)
 {
     FILE *file = fopen("/proc/self/cgroup", "re");
-    if (file == NULL) {
+    if (file == nullptr) {
         return 0;
     }
     unsigned lowest = UINT_MAX;
     char line[PATH_MAX];
-    while (fgets(line, sizeof(line), file) != NULL) { /* NUMBER:CONTROLLERS:CGROUP */
+    while (fgets(line, sizeof(line), file) != nullptr) { /* NUMBER:CONTROLLERS:CGROUP */
         char *rest = line;
         (void)strsep(&rest, ":");
         char *controllers = strsep(&rest, ":");
         char *cgroup = strsep(&rest, "\n");
-        if (cgroup == NULL) {
+        if (cgroup == nullptr) {
             continue;
         }
         const bool is_v2 = controllers[0] == '\0';

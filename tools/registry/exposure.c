@@ -6,27 +6,28 @@
 static const char *expose_clients(const struct rf_registry_config *config,
                                   const struct rf_security *security)
 {
-    if (security->tokens == NULL) {
+    if (security->tokens == nullptr) {
         return config->allow_leases ? "read all groups, and add, change and remove leased members"
                                     : "read all groups";
     }
-    if (rf_tokens_anonymous(security->tokens) != NULL) {
+    if (rf_tokens_anonymous(security->tokens) != nullptr) {
         return "use the grants of anonymous";
     }
-    return NULL;
+    return nullptr;
 }
 
 static const char *expose_gossip(const struct rf_registry_config *config)
 {
-    return config->gossip.keyring_file != NULL ? NULL : "join, read and change the cluster";
+    return config->gossip.keyring_file != nullptr ? nullptr : "join, read and change the cluster";
 }
 
 static const char *expose_dns(const struct rf_security *security)
 {
-    if (security->tokens == NULL) {
+    if (security->tokens == nullptr) {
         return "resolve all groups";
     }
-    return rf_tokens_dns(security->tokens) != NULL ? "resolve the groups that DNS may read" : NULL;
+    return rf_tokens_dns(security->tokens) != nullptr ? "resolve the groups that DNS may read"
+                                                      : nullptr;
 }
 
 void rf_exposure_warn(const struct rf_registry_config *config, const struct rf_security *security,
@@ -43,7 +44,8 @@ void rf_exposure_warn(const struct rf_registry_config *config, const struct rf_s
     size_t size = 0;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         const struct rf_address *address = rows[i].address;
-        if (rows[i].exposure != NULL && address->ip_size > 0 && !rf_address_is_loopback(address)) {
+        if (rows[i].exposure != nullptr && address->ip_size > 0 &&
+            !rf_address_is_loopback(address)) {
             char bound[RF_ADDRESS_TEXT_SIZE];
             size += (size_t)snprintf(text + size, sizeof(text) - size,
                                      "anyone who reaches -%s %s can %s; ", rows[i].option,
@@ -52,7 +54,7 @@ void rf_exposure_warn(const struct rf_registry_config *config, const struct rf_s
     }
     if (size > 0) {
         rf_log(log, RF_LOG_WARN, "insecure_ports text=\"%s%s, or listen on 127.0.0.1\"", text,
-               security->tokens == NULL ? "use regfast secure init and -secure-dir"
-                                        : "if that is not intended, edit the tokens file");
+               security->tokens == nullptr ? "use regfast secure init and -secure-dir"
+                                           : "if that is not intended, edit the tokens file");
     }
 }

@@ -50,13 +50,13 @@ static void check_liveness(struct rf_health_monitor *monitor)
 {
     const uint64_t worker_ns = rf_server_heartbeat(monitor->server);
     const uint64_t round_ns = rf_reconciler_thread_progress(monitor->reconciler).round_ns;
-    const bool was_hung = monitor->hung_thread != NULL;
-    monitor->hung_thread = NULL;
+    const bool was_hung = monitor->hung_thread != nullptr;
+    monitor->hung_thread = nullptr;
     if (is_late(monitor, rf_earlier(worker_ns, round_ns), HUNG_S, was_hung)) {
         monitor->hung_thread = worker_ns < round_ns ? "worker" : "reconciler";
     }
     rf_server_set_hung_thread(monitor->server, monitor->hung_thread);
-    if (monitor->hung_thread != NULL && !was_hung) {
+    if (monitor->hung_thread != nullptr && !was_hung) {
         rf_log(monitor->log, RF_LOG_ERROR,
                "thread_stuck thread=%s since_ms=%d text=\"/livez fails until the thread resumes; "
                "restart this registry\"",
@@ -82,7 +82,7 @@ static void *run(void *context)
         struct pollfd wake;
         rf_loop_wait(&monitor->loop, &wake, 1, now_ns + CHECK_INTERVAL_S * RF_S);
     }
-    return NULL;
+    return nullptr;
 }
 
 int rf_health_monitor_start(struct rf_health_monitor *monitor, struct rf_error *err)

@@ -76,7 +76,7 @@ static void warn_insecure(const struct rf_registry *registry)
 {
     struct rf_registry_ports ports = {.clients = *rf_server_address(registry->server),
                                       .gossip = *rf_gossip_bound(registry->gossip)};
-    if (registry->dns != NULL) {
+    if (registry->dns != nullptr) {
         ports.dns = rf_socket_address(registry->dns_sockets.tcp);
     }
     rf_exposure_warn(&registry->config, registry->security, &ports, &registry->log);
@@ -100,7 +100,7 @@ static void notify_ready(const struct rf_registry *registry)
 
 static int reload_keys(struct rf_registry *registry, struct rf_error *err)
 {
-    if (registry->config.gossip.keyring_file == NULL) {
+    if (registry->config.gossip.keyring_file == nullptr) {
         return 0;
     }
     int code = rf_security_options_check(&registry->config.security_options,
@@ -120,7 +120,7 @@ static int reload_keys(struct rf_registry *registry, struct rf_error *err)
 static void replace_security(struct rf_registry *registry, struct rf_security *security)
 {
     rf_server_set_security(registry->server, security);
-    if (registry->dns != NULL) {
+    if (registry->dns != nullptr) {
         rf_dns_server_reload(registry->dns, security);
     }
     rf_security_release(registry->security);
@@ -148,15 +148,15 @@ static int replace_certificate(struct rf_registry *registry, struct rf_tls_files
                                struct rf_error *err)
 {
     const struct rf_security_config part = {.tls = registry->config.security.tls};
-    struct rf_security *loaded = NULL;
+    struct rf_security *loaded = nullptr;
     int code = load_part(registry, part, &loaded, err);
-    if (code == 0 && polled != NULL) {
+    if (code == 0 && polled != nullptr) {
         code = rf_tls_files_check(polled, err);
     }
     if (code == 0) {
         const struct rf_security *old = registry->security;
         replace_security(registry, rf_security_combine(loaded, old, !old->requires_tls));
-        registry->certificate_warnings = (struct rf_certificate_warnings){0};
+        registry->certificate_warnings = (struct rf_certificate_warnings){};
     }
     rf_security_release(loaded);
     return code;
@@ -165,7 +165,7 @@ static int replace_certificate(struct rf_registry *registry, struct rf_tls_files
 /* The tokens wait for SIGHUP, because a truncated file is valid and would revoke members. */
 static int load_certificate(void *registry, struct rf_error *err)
 {
-    return replace_certificate(registry, NULL, err);
+    return replace_certificate(registry, nullptr, err);
 }
 
 static struct rf_tls_files certificate_files(const struct rf_tls_config *tls)
@@ -202,7 +202,7 @@ static int reload_certificate(struct rf_registry *registry, struct rf_error *err
 static int reload_tokens(struct rf_registry *registry, struct rf_error *err)
 {
     const struct rf_security_config part = {.tokens = registry->config.security.tokens};
-    struct rf_security *loaded = NULL;
+    struct rf_security *loaded = nullptr;
     const int code = load_part(registry, part, &loaded, err);
     if (code < 0) {
         return rf_error_prefix(err, code, "the tokens are unchanged");
@@ -224,7 +224,7 @@ static void apply_options(struct rf_registry *registry, struct rf_registry_confi
     atomic_store(&registry->log_level, next->log_level);
     rf_gossip_set_encryption(registry->gossip, next->gossip.encryption);
     warn_plaintext_gossip(registry, next->gossip.encryption);
-    if (next->sources.path != NULL) {
+    if (next->sources.path != nullptr) {
         rf_log(&registry->log, RF_LOG_INFO,
                "signal=SIGHUP: reloaded file=%s log_level=%s max_connections=%u busy_poll=%s",
                next->sources.path, rf_log_level_name(next->log_level), next->server.connections_max,
@@ -249,13 +249,13 @@ static int reload_options(struct rf_registry *registry, struct rf_error *err)
 static void log_reloaded(const struct rf_registry *registry)
 {
     const struct rf_security *security = registry->security;
-    if (security->tls != NULL || security->tokens != NULL) {
+    if (security->tls != nullptr || security->tokens != nullptr) {
         rf_log(&registry->log, RF_LOG_INFO,
                "signal=SIGHUP: reloaded tls=%s plaintext=%s tokens=%zu",
-               security->tls != NULL ? "on" : "off", security->requires_tls ? "refuse" : "allow",
-               security->tokens != NULL ? rf_tokens_count(security->tokens) : 0);
-    } else if (registry->config.sources.path == NULL &&
-               registry->config.gossip.keyring_file == NULL) {
+               security->tls != nullptr ? "on" : "off", security->requires_tls ? "refuse" : "allow",
+               security->tokens != nullptr ? rf_tokens_count(security->tokens) : 0);
+    } else if (registry->config.sources.path == nullptr &&
+               registry->config.gossip.keyring_file == nullptr) {
         rf_log(&registry->log, RF_LOG_INFO,
                "signal=SIGHUP: nothing to reload: there is no -config and no -keyring-file");
     }
@@ -270,7 +270,7 @@ static void reload(struct rf_registry *registry)
     enum { PARTS_COUNT = sizeof(parts) / sizeof(parts[0]) };
     rf_notify_send(&registry->notify, -1, "RELOADING=1\nMONOTONIC_USEC=%llu",
                    (unsigned long long)(rf_clock_ns() / 1000));
-    struct rf_error errors[PARTS_COUNT] = {0};
+    struct rf_error errors[PARTS_COUNT] = {};
     size_t errors_count = 0;
     for (size_t i = 0; i < PARTS_COUNT; i++) {
         if (parts[i](registry, &errors[errors_count]) < 0) {
@@ -301,7 +301,7 @@ static void log_started(const struct rf_registry *registry)
                "give -secure-dir, or -addr :9800 on a trusted network\"");
     }
     struct rf_error hint;
-    if (config->sources.path != NULL) {
+    if (config->sources.path != nullptr) {
         rf_log(&registry->log, RF_LOG_INFO, "configured file=%s", config->sources.path);
     }
     if (rf_config_sources_find_typo(&config->sources, &hint)) {
@@ -322,7 +322,7 @@ static void log_started(const struct rf_registry *registry)
             "clients connect at the same time\"",
             registry->connections_max, config->server.connections_max);
     }
-    if (config->data_dir == NULL && config->gossip.seeds_count == 0) {
+    if (config->data_dir == nullptr && config->gossip.seeds_count == 0) {
         /* libregfast members rejoin a restarted registry; Serf never contacts a node that left. */
         rf_log(&registry->log, RF_LOG_INFO,
                "no_data_dir text=\"after a restart this registry will not rejoin Serf agents; set "
@@ -338,7 +338,7 @@ static void log_started(const struct rf_registry *registry)
            RF_PLACEMENT_SPEC_TEXT(config->spec), rf_server_info(registry->server)->engine,
            rf_server_info(registry->server)->engine_reason,
            rf_server_info(registry->server)->workers_count,
-           registry->security->tls != NULL ? "on" : "off");
+           registry->security->tls != nullptr ? "on" : "off");
 }
 
 /* Set before the handler is installed. */
@@ -370,9 +370,9 @@ static void exit_on_second_signal(struct rf_async_log *async_log)
     struct sigaction action = {.sa_handler = exit_immediately, .sa_flags = SA_RESTART};
     first_signal_ms = rf_clock_ns() / RF_MS;
     log_at_exit = async_log;
-    (void)sigaction(SIGTERM, &action, NULL); /* cannot fail for a valid signal */
-    (void)sigaction(SIGINT, &action, NULL);
-    (void)pthread_sigmask(SIG_UNBLOCK, &signals, NULL); /* cannot fail for a valid set */
+    (void)sigaction(SIGTERM, &action, nullptr); /* cannot fail for a valid signal */
+    (void)sigaction(SIGINT, &action, nullptr);
+    (void)pthread_sigmask(SIG_UNBLOCK, &signals, nullptr); /* cannot fail for a valid set */
 }
 
 /* Confirms the signal with gossip, because any process could have sent it. */
@@ -414,12 +414,12 @@ static int wait_for_end(struct rf_registry *registry, const sigset_t *signals)
         rf_tls_files_poll(&registry->tls_files, rf_clock_ns());
         rf_counter_set(&registry->process_metrics.counters.last_reload_failed,
                        registry->has_sighup_failed || registry->tls_files.refusal.code < 0);
-        if (registry->security->tls != NULL) {
+        if (registry->security->tls != nullptr) {
             rf_certificate_warn(&registry->certificate_warnings,
                                 rf_tls_context_validity(registry->security->tls),
                                 (int64_t)(rf_clock_wall_ns() / RF_S), &registry->log);
         }
-        int signal_number = sigtimedwait(signals, NULL, &second);
+        int signal_number = sigtimedwait(signals, nullptr, &second);
         if (signal_number == SIGTERM || signal_number == SIGINT) {
             rf_log(&registry->log, RF_LOG_INFO, "stopping signal=%s",
                    signal_number == SIGTERM ? "SIGTERM" : "SIGINT");
@@ -460,7 +460,7 @@ static void leave(struct rf_registry *registry, bool is_planned)
                "left\"",
                timeout_ms);
     }
-    rf_reconciler_thread_set_notify(registry->reconciler, NULL, NULL);
+    rf_reconciler_thread_set_notify(registry->reconciler, nullptr, nullptr);
     const unsigned stop_ms = registry->notify.fd >= 0 ? HAND_OVER_TIMEOUT_MS : STOP_TIMEOUT_MS;
     unsigned dropped = rf_server_stop(registry->server, stop_ms);
     if (dropped > 0) {
@@ -486,7 +486,7 @@ static int run(struct rf_registry *registry)
     (void)sigaddset(&signals, SIGINT);
     (void)sigaddset(&signals, SIGHUP);
     (void)sigaddset(&signals, RF_SIGNAL_NAME_LOST);
-    (void)pthread_sigmask(SIG_BLOCK, &signals, NULL);
+    (void)pthread_sigmask(SIG_BLOCK, &signals, nullptr);
     (void)signal(SIGPIPE, SIG_IGN);
     (void)signal(SIGXFSZ, SIG_IGN); /* treat a file size limit like a full disk: write fails */
 
@@ -494,7 +494,7 @@ static int run(struct rf_registry *registry)
     const int limit_code = raise_descriptor_limit(&wanted_limit);
     grow_descriptor_table(registry->config.server.connections_max);
 
-    struct rf_error err = {0};
+    struct rf_error err = {};
     rf_notify_init(&registry->notify, &registry->log);
     if (rf_async_log_start(STDERR_FILENO, &registry->async_log, &err) < 0) {
         fprintf(stderr, "registry: %s\n", err.text);
@@ -527,7 +527,7 @@ static int run(struct rf_registry *registry)
     int code = wait_for_end(registry, &signals);
     exit_on_second_signal(registry->async_log);
     rf_health_monitor_stop(&registry->health);
-    if (registry->health.hung_thread != NULL) { /* a graceful stop would wait for it forever */
+    if (registry->health.hung_thread != nullptr) { /* a graceful stop would wait for it forever */
         rf_log(&registry->log, RF_LOG_ERROR, "stopped reason=\"a %s thread hangs\"",
                registry->health.hung_thread);
         (void)rf_async_log_flush(registry->async_log, LOG_TIMEOUT_MS);
@@ -575,7 +575,7 @@ static int check_tls_files(const struct rf_registry_config *config, struct rf_er
 /* -check-config and -print-config. */
 static int examine_config(const struct rf_registry_config *config)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (rf_config_sources_find_typo(&config->sources, &err)) {
         fprintf(stderr, "registry: %s\n", err.text);
     }
@@ -589,7 +589,7 @@ static int examine_config(const struct rf_registry_config *config)
     if (config->print_config) {
         rf_registry_config_print(config, stdout);
     } else {
-        printf("the configuration is valid (%s)\n", config->sources.path != NULL
+        printf("the configuration is valid (%s)\n", config->sources.path != nullptr
                                                         ? config->sources.path
                                                         : "no configuration file was read");
     }
@@ -599,7 +599,7 @@ static int examine_config(const struct rf_registry_config *config)
 int main(int argc, char **argv)
 {
     static struct rf_registry registry;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     rf_standard_fds_hold();
     json_set_alloc_funcs(rf_alloc, free); /* Jansson does not report every failed allocation */
     if (rf_registry_config_init(&registry.config, argc, argv, &err) < 0) {
@@ -635,7 +635,7 @@ int main(int argc, char **argv)
     registry.argv = argv;
     int code = run(&registry);
     rf_registry_fini(&registry);
-    if (registry.async_log != NULL) {
+    if (registry.async_log != nullptr) {
         (void)rf_async_log_flush(registry.async_log, LOG_TIMEOUT_MS); /* unread lines are lost */
     }
     return code;

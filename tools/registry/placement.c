@@ -42,7 +42,7 @@ void rf_registry_placement_prepare(struct rf_registry_placement *placement,
                                    const struct rf_registry_config *config,
                                    struct rf_gossip_config *gossip)
 {
-    gossip->has_had_members = config->is_placement_given ? NULL : has_had_members;
+    gossip->has_had_members = config->is_placement_given ? nullptr : has_had_members;
     gossip->is_established_context = placement;
     if (config->is_placement_given || gossip->seeds_count == 0) {
         set_file(placement, config->spec.placement != RF_PLACEMENT_V2);

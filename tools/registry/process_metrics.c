@@ -37,7 +37,7 @@ static void sample_memory(struct rf_process_counters *counters)
         rf_counter_set(&counters->process_virtual_memory_bytes,
                        strtoull(text, &rest, 10) * page_size);
         rf_counter_set(&counters->process_resident_memory_bytes,
-                       strtoull(rest, NULL, 10) * page_size);
+                       strtoull(rest, nullptr, 10) * page_size);
     }
     (void)close(fd);
 }
@@ -51,14 +51,14 @@ static void sample_open_fds(struct rf_process_metrics *metrics)
         return;
     }
     const uint64_t now_ns = rf_clock_ns();
-    DIR *directory = now_ns >= metrics->next_fd_scan_ns ? opendir("/proc/self/fd") : NULL;
-    if (directory == NULL) {
+    DIR *directory = now_ns >= metrics->next_fd_scan_ns ? opendir("/proc/self/fd") : nullptr;
+    if (directory == nullptr) {
         return;
     }
     metrics->next_fd_scan_ns = now_ns + FD_SCAN_INTERVAL_S * RF_S;
     uint64_t count = 0;
-    for (const struct dirent *entry; (entry = readdir(directory)) != NULL;) {
-        count += entry->d_name[0] != '.' && strtol(entry->d_name, NULL, 10) != dirfd(directory);
+    for (const struct dirent *entry; (entry = readdir(directory)) != nullptr;) {
+        count += entry->d_name[0] != '.' && strtol(entry->d_name, nullptr, 10) != dirfd(directory);
     }
     (void)closedir(directory);
     rf_counter_set(&metrics->counters.process_open_fds, count);

@@ -33,10 +33,10 @@ static const struct rf_driver *const drivers[RF_MEMBER_SOURCES_COUNT] = {
     RF_EXTERNAL_SOURCES(DRIVER)};
 
 /* Loops over the external sources that are open, and whose driver has this function. */
-#define EXTERNAL_EACH(i, registry, function)                      \
-    for (int i = 0; (i) < RF_MEMBER_SOURCES_COUNT; (i)++)         \
-        if (drivers[i] != NULL && drivers[i]->function != NULL && \
-            (registry)->externals[i].state != NULL)
+#define EXTERNAL_EACH(i, registry, function)                            \
+    for (int i = 0; (i) < RF_MEMBER_SOURCES_COUNT; (i)++)               \
+        if (drivers[i] != nullptr && drivers[i]->function != nullptr && \
+            (registry)->externals[i].state != nullptr)
 
 static const void *options_of(const struct rf_registry_config *config, int source)
 {
@@ -50,7 +50,7 @@ static const void *options_of(const struct rf_registry_config *config, int sourc
 /* The most descriptors that an external source opens. 0: it is off, or not external. */
 static unsigned count_source_fds(const struct rf_registry_config *config, int source)
 {
-    return drivers[source] != NULL ? drivers[source]->count_fds(options_of(config, source)) : 0;
+    return drivers[source] != nullptr ? drivers[source]->count_fds(options_of(config, source)) : 0;
 }
 
 /* DNS connections get at most an eighth of the descriptors. */
@@ -67,7 +67,7 @@ uint32_t rf_registry_limit_connections(const struct rf_registry_config *config)
 {
     const uint64_t workers = config->server.workers != 0 ? config->server.workers
                                                          : (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
-    const uint64_t of_dns = config->dns != NULL ? RF_DNS_FDS + limit_dns_connections() : 0;
+    const uint64_t of_dns = config->dns != nullptr ? RF_DNS_FDS + limit_dns_connections() : 0;
     uint64_t always_open = FDS_ALWAYS_OPEN + workers * FDS_OF_WORKER + of_dns;
     always_open += config->host_probe_port != 0 ? rf_host_prober_fds_max() : 0;
     for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
@@ -107,7 +107,7 @@ static int start_server(struct rf_registry *registry, struct rf_error *err)
     server_config.advertise = config->advertise;
     server_config.version = RF_VERSION;
     server_config.node_id = config->gossip.name;
-    if (registry->admin != NULL) {
+    if (registry->admin != nullptr) {
         server_config.admin = rf_admin_queue(registry->admin);
         server_config.admin_fd = rf_admin_listener(registry->admin);
     }
@@ -143,7 +143,7 @@ static int open_dns(struct rf_registry *registry, struct rf_error *err)
         return 0;
     }
     if (stored->count == 1) { /* the store was too small for both */
-        rf_store_put(&registry->notify, stored, NULL, 0);
+        rf_store_put(&registry->notify, stored, nullptr, 0);
         (void)close(stored->fds[--stored->count]);
     }
     return rf_dns_sockets_open(registry->config.dns, &registry->dns_sockets, err);
@@ -203,7 +203,7 @@ static int start_gossip(struct rf_registry *registry, struct rf_error *err)
     gossip_config.tags = tags;
     gossip_config.tags_count = sizeof(tags) / sizeof(tags[0]);
     gossip_config.find_gossip = rf_client_find_gossip;
-    gossip_config.data_dir = config->data_dir != NULL ? &registry->data_dir : NULL;
+    gossip_config.data_dir = config->data_dir != nullptr ? &registry->data_dir : nullptr;
     gossip_config.log = registry->log;
     gossip_config.has_consumer = true;
     gossip_config.on_peer_stream = rf_lease_source_accept;
@@ -247,7 +247,7 @@ static int start_gossip(struct rf_registry *registry, struct rf_error *err)
 static int open_data_dir(struct rf_registry *registry, struct rf_error *err)
 {
     registry->data_dir = (struct rf_data_dir){.fd = -1, .lock_fd = -1};
-    return registry->config.data_dir == NULL
+    return registry->config.data_dir == nullptr
                ? 0
                : rf_data_dir_open(registry->config.data_dir, &registry->data_dir, err);
 }
@@ -304,12 +304,12 @@ static int open_externals(struct rf_registry *registry, struct rf_error *err)
 /* Failing to open the socket is fatal only if -admin was given explicitly. */
 static int open_admin(struct rf_registry *registry, struct rf_error *err)
 {
-    if (registry->config.admin == NULL) {
+    if (registry->config.admin == nullptr) {
         return 0;
     }
-    struct rf_error why = {0};
+    struct rf_error why = {};
     int code = rf_admin_new(registry->config.admin, &registry->log, &registry->admin, &why);
-    if (code < 0 && registry->config.admin_text != NULL) {
+    if (code < 0 && registry->config.admin_text != nullptr) {
         rf_log(
             &registry->log, RF_LOG_WARN,
             "no_admin_socket error=\"%s\" text=\"regfast force-leave and keyring cannot reach this "
@@ -341,7 +341,7 @@ static void wait_for_members(const struct rf_registry *registry)
     }
     const uint64_t end_ns = rf_clock_ns() + MEMBERS_WAIT_MS * RF_MS;
     while (!are_sources_settled(registry) && rf_clock_ns() < end_ns) {
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
 }
 
@@ -367,7 +367,7 @@ int rf_registry_begin_serving(struct rf_registry *registry, struct rf_error *err
     rf_server_begin(registry->server);
     rf_store_put(&registry->notify, &registry->listeners, rf_server_listeners(registry->server),
                  rf_server_info(registry->server)->workers_count);
-    return registry->config.dns != NULL ? start_dns(registry, err) : 0;
+    return registry->config.dns != nullptr ? start_dns(registry, err) : 0;
 }
 
 int rf_registry_start(struct rf_registry *registry, struct rf_error *err)
@@ -397,7 +397,7 @@ int rf_registry_start(struct rf_registry *registry, struct rf_error *err)
     if (ret == 0) {
         ret = start_server(registry, err);
     }
-    if (ret == 0 && registry->config.dns != NULL) {
+    if (ret == 0 && registry->config.dns != nullptr) {
         ret = open_dns(registry, err);
     }
     if (ret == 0) {
@@ -409,7 +409,7 @@ int rf_registry_start(struct rf_registry *registry, struct rf_error *err)
         }
         ret = drivers[i]->start(registry->externals[i].state, err);
     }
-    if (ret == 0 && registry->admin != NULL) {
+    if (ret == 0 && registry->admin != nullptr) {
         ret = rf_admin_start(registry->admin, registry->gossip, registry->leases, err);
     }
     return ret;
@@ -418,8 +418,8 @@ int rf_registry_start(struct rf_registry *registry, struct rf_error *err)
 void rf_registry_fini(struct rf_registry *registry)
 {
     rf_health_monitor_stop(&registry->health);
-    if (registry->reconciler != NULL) {
-        rf_reconciler_thread_set_notify(registry->reconciler, NULL, NULL);
+    if (registry->reconciler != nullptr) {
+        rf_reconciler_thread_set_notify(registry->reconciler, nullptr, nullptr);
     }
     EXTERNAL_EACH(i, registry, stop) {
         drivers[i]->stop(registry->externals[i].state);
@@ -427,7 +427,7 @@ void rf_registry_fini(struct rf_registry *registry)
     rf_server_free(registry->server);
     rf_admin_free(registry->admin);
     rf_dns_server_free(registry->dns);
-    if (registry->reconciler != NULL) {
+    if (registry->reconciler != nullptr) {
         rf_reconciler_thread_stop(registry->reconciler);
     }
     rf_lease_source_stop(registry->leases);

@@ -55,7 +55,7 @@ static int add_change(struct reader *reader, const char *id, struct rf_slice enc
             reader->changes_size, (unsigned long long)size_max);
     }
     struct change *change = malloc(size);
-    if (change == NULL ||
+    if (change == nullptr ||
         !RF_GROW(reader->changes, reader->changes_count, reader->changes_capacity)) {
         free(change);
         return rf_error_set(err, -ENOMEM, "no memory for a list of %zu bytes",
@@ -104,10 +104,10 @@ static int make_list(struct reader *reader, const struct rf_wire_watch_head *hea
     char placement[RF_NAME_SIZE_MAX + 1] = "";
     memcpy(placement, head->placement.data, head->placement.size);
     qsort(reader->changes, reader->changes_count, sizeof(reader->changes[0]), compare_changes);
-    struct rf_member_list_builder builder = {0};
+    struct rf_member_list_builder builder = {};
     visit_members(reader, &builder, rf_member_list_measure);
     reader->list = rf_member_list_allocate(&builder, head->version, head->digest, placement);
-    if (reader->list == NULL) {
+    if (reader->list == nullptr) {
         return rf_error_set(err, -ENOMEM, "no memory for %zu members", builder.members_count);
     }
     visit_members(reader, &builder, rf_member_list_add);
@@ -178,7 +178,7 @@ static int begin(struct reader *reader, struct rf_error *err)
         code = rf_session_begin(&reader->session, now_ns, err);
     }
     if (code == 0 && reader->credentials.token[0] != '\0') {
-        code = rf_session_authenticate(&reader->session, reader->credentials.token, NULL, err);
+        code = rf_session_authenticate(&reader->session, reader->credentials.token, nullptr, err);
     }
     if (code == 0) {
         code = rf_session_watch(&reader->session, now_ns, &watch, reader, err);
@@ -196,7 +196,7 @@ static int transfer(struct reader *reader, struct rf_error *err)
     if (code < 0) {
         return rf_error_set(err, code, "connection lost: %s", rf_strerror(code));
     }
-    while (code == 0 && reader->list == NULL) {
+    while (code == 0 && reader->list == nullptr) {
         struct rf_session_event event;
         code = rf_session_next(&reader->session, rf_clock_ns(), &event, err);
         if (code <= 0) {
@@ -237,12 +237,12 @@ int rf_first_update_read(const struct rf_request *request, struct regfast_member
     if (code == 0) {
         code = begin(&reader, err);
     }
-    while (code == 0 && reader.list == NULL) {
+    while (code == 0 && reader.list == nullptr) {
         code = rf_link_step(&reader.link, rf_clock_ns(), err);
         if (code == 1) {
             code = transfer(&reader, err);
         }
-        if (code == 0 && reader.list == NULL) {
+        if (code == 0 && reader.list == nullptr) {
             code = await_event(&reader, err);
         }
     }

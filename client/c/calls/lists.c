@@ -57,7 +57,7 @@ static int append(struct pages *pages, const void *data, size_t size)
     if (size > pages->capacity - pages->size) {
         size_t capacity = 2 * (pages->size + size);
         uint8_t *grown = realloc(pages->data, capacity);
-        if (grown == NULL) {
+        if (grown == nullptr) {
             return -ENOMEM;
         }
         pages->data = grown;
@@ -175,11 +175,11 @@ static int read_with_restarts(struct rf_request *request, const struct kind *kin
         }
         if (code == 0) {
             *ret_list = kind->make(pages);
-            return *ret_list != NULL ? 0
-                                     : rf_error_set(err, -ENOMEM, "no memory for %u %s",
-                                                    pages->count, kind->name);
+            return *ret_list != nullptr ? 0
+                                        : rf_error_set(err, -ENOMEM, "no memory for %u %s",
+                                                       pages->count, kind->name);
         }
-        struct regfast_member_list *members = NULL;
+        struct regfast_member_list *members = nullptr;
         if (code == NEW_VERSION && rf_first_update_read(request, &members, &why) == 0) {
             *ret_list = members;
             return 0;
@@ -197,8 +197,8 @@ static int read_with_restarts(struct rf_request *request, const struct kind *kin
 static int read_list(struct rf_request *request, const struct kind *kind, void **ret_list,
                      char *errbuf, size_t errbuf_size)
 {
-    struct rf_error err = {0};
-    struct pages pages = {0};
+    struct rf_error err = {};
+    struct pages pages = {};
     int code = rf_request_begin(request, &err);
     if (code < 0) {
         return rf_client_report(code, &err, errbuf, errbuf_size);
@@ -229,8 +229,8 @@ static int decode_members(struct rf_slice payload, struct page *ret_page, struct
     if (code < 0) {
         return code;
     }
-    *ret_page = (struct page){reply.version, reply.digest, reply.more, reply.count,
-                              reply.members, {NULL, 0},    {NULL, 0},  reply.placement};
+    *ret_page = (struct page){reply.version, reply.digest, reply.more,   reply.count,
+                              reply.members, {nullptr, 0}, {nullptr, 0}, reply.placement};
     struct rf_wire_member entry;
     for (struct rf_wire_cursor left = reply.members; left.left > 0;
          (void)rf_wire_members_next(&left, &entry)) {
@@ -255,11 +255,11 @@ static void visit_members(const struct pages *pages, struct rf_member_list_build
 
 static void *make_members(const struct pages *pages)
 {
-    struct rf_member_list_builder builder = {0};
+    struct rf_member_list_builder builder = {};
     visit_members(pages, &builder, rf_member_list_measure);
     struct regfast_member_list *list =
         rf_member_list_allocate(&builder, pages->version, pages->digest, pages->placement);
-    if (list != NULL) {
+    if (list != nullptr) {
         visit_members(pages, &builder, rf_member_list_add);
     }
     return list;
@@ -272,7 +272,7 @@ int regfast_members(struct regfast_client *client, const char *group,
     static const struct kind kind = {decode_members, make_members, "members"};
     struct rf_request request = {
         .op = RF_WIRE_MEMBERS, .client = client, .ret = ret_list, .group = group};
-    void *list = NULL;
+    void *list = nullptr;
     const int code = read_list(&request, &kind, &list, errbuf, errbuf_size);
     if (code == 0) {
         *ret_list = list;
@@ -289,8 +289,8 @@ static int decode_groups(struct rf_slice payload, struct page *ret_page, struct 
     if (code < 0) {
         return code;
     }
-    *ret_page = (struct page){reply.version, reply.digest, reply.more, reply.count,
-                              reply.groups,  {NULL, 0},    {NULL, 0},  RF_SLICE("")};
+    *ret_page = (struct page){reply.version, reply.digest, reply.more,   reply.count,
+                              reply.groups,  {nullptr, 0}, {nullptr, 0}, RF_SLICE("")};
     struct rf_wire_group group;
     for (struct rf_wire_cursor left = reply.groups; rf_wire_groups_next(&left, &group);) {
         if (ret_page->first.size == 0) {
@@ -306,8 +306,8 @@ static void *make_groups(const struct pages *pages)
     struct regfast_group_list *list =
         malloc(sizeof(*list) + pages->count * (sizeof(struct regfast_group) + sizeof(void *)) +
                pages->size);
-    if (list == NULL) {
-        return NULL;
+    if (list == nullptr) {
+        return nullptr;
     }
     struct regfast_group *groups = (struct regfast_group *)(list + 1);
     const struct regfast_group **pointers = (void *)(groups + pages->count);
@@ -339,7 +339,7 @@ int regfast_groups(struct regfast_client *client, struct regfast_group_list **re
     RF_DEFER_CANCELLATION();
     static const struct kind kind = {decode_groups, make_groups, "groups"};
     struct rf_request request = {.op = RF_WIRE_GROUPS, .client = client, .ret = ret_list};
-    void *list = NULL;
+    void *list = nullptr;
     const int code = read_list(&request, &kind, &list, errbuf, errbuf_size);
     if (code == 0) {
         *ret_list = list;
@@ -370,7 +370,7 @@ static int take_info(struct rf_call *call, const uint8_t *payload, size_t size,
     }
     struct regfast_info_list *list =
         malloc(sizeof(*list) + reply.count * (sizeof(struct regfast_info) + sizeof(void *)) + size);
-    if (list == NULL) {
+    if (list == nullptr) {
         return rf_error_set(err, -ENOMEM, "no memory for %u entries", reply.count);
     }
     struct regfast_info *entries = (struct regfast_info *)(list + 1);

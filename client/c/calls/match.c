@@ -105,7 +105,7 @@ int regfast_match_many(struct regfast_client *client, const char *group,
                        struct regfast_owner *ret_owners, char *errbuf, size_t errbuf_size)
 {
     RF_DEFER_CANCELLATION();
-    struct rf_error err = {0};
+    struct rf_error err = {};
     struct rf_request request = {.op = RF_WIRE_MATCH_MANY,
                                  .client = client,
                                  .ret = ret_owners,
@@ -191,7 +191,7 @@ int regfast_ping(struct regfast_client *client, uint64_t *ret_time_ns, char *err
         .op = RF_WIRE_PING, .client = client, .ret = &ping, .key = {ping.sent, sizeof(ping.sent)}};
     rf_store_le64(ping.sent, rf_clock_ns()); /* a unique payload */
     int code = rf_request_do(&request, &ping.call, errbuf, errbuf_size);
-    if (code == 0 && ret_time_ns != NULL) {
+    if (code == 0 && ret_time_ns != nullptr) {
         *ret_time_ns = ping.time_ns;
     }
     return code;

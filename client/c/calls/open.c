@@ -117,7 +117,7 @@ static int open_client(const char *registries, const struct regfast_options *opt
         return code;
     }
     struct regfast_client *client = calloc(1, sizeof(*client));
-    if (client == NULL) {
+    if (client == nullptr) {
         return rf_error_set(err, -ENOMEM, "no memory for a client");
     }
     /* From here on, the client can be closed at any stage. */
@@ -143,9 +143,10 @@ int regfast_open(const char *registries, const struct regfast_options *options,
                  struct regfast_client **ret_client, char *errbuf, size_t errbuf_size)
 {
     RF_DEFER_CANCELLATION();
-    struct rf_error err = {0};
-    const int code = ret_client == NULL ? rf_error_set(&err, -EINVAL, "ret_client is NULL")
-                                        : open_client(registries, options, true, ret_client, &err);
+    struct rf_error err = {};
+    const int code = ret_client == nullptr
+                         ? rf_error_set(&err, -EINVAL, "ret_client is NULL")
+                         : open_client(registries, options, true, ret_client, &err);
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
@@ -159,14 +160,14 @@ int rf_client_open_plaintext(const char *registries, struct regfast_client **ret
 void regfast_close(struct regfast_client *client)
 {
     RF_DEFER_CANCELLATION();
-    if (client == NULL) {
+    if (client == nullptr) {
         return;
     }
     const bool is_inherited = client->process != getpid();
     if (is_inherited) {
         rf_link_drop(&client->link);
     }
-    if (client->lock != NULL) {
+    if (client->lock != nullptr) {
         if (is_inherited) {
             /* The fork may have interrupted the background thread anywhere, so only the
              * descriptor numbers can be trusted. */
@@ -190,13 +191,13 @@ void regfast_set_log(void (*log)(const char *line))
 
 const char *regfast_last_registry(const struct regfast_client *client)
 {
-    return client != NULL ? client->server : "";
+    return client != nullptr ? client->server : "";
 }
 
 enum regfast_cluster_state regfast_last_cluster_state(const struct regfast_client *client)
 {
-    return client != NULL ? (enum regfast_cluster_state)atomic_load(&client->server_state)
-                          : REGFAST_CLUSTER_UNAVAILABLE;
+    return client != nullptr ? (enum regfast_cluster_state)atomic_load(&client->server_state)
+                             : REGFAST_CLUSTER_UNAVAILABLE;
 }
 
 const char *regfast_cluster_state_name(enum regfast_cluster_state state)

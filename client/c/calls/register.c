@@ -40,7 +40,7 @@ enum {
 
 static int check_handle(const struct regfast_registration *registration, struct rf_error *err)
 {
-    if (registration == NULL) {
+    if (registration == nullptr) {
         return rf_error_set(err, -EINVAL, "the registration is NULL");
     }
     return registration->process == getpid() ? 0 : REGFAST_EFORKED;
@@ -49,7 +49,7 @@ static int check_handle(const struct regfast_registration *registration, struct 
 static int check_open(const struct regfast_registration *registration, struct rf_error *err)
 {
     const int code = check_handle(registration, err);
-    if (code == 0 && registration->gossip == NULL && registration->lease == NULL) {
+    if (code == 0 && registration->gossip == nullptr && registration->lease == nullptr) {
         return rf_error_set(err, -ESHUTDOWN, "the registration has left");
     }
     return code;
@@ -64,7 +64,7 @@ static void state_changed(void *context, int state)
         return;
     }
     (void)eventfd_write(registration->state_fd, 1); /* fails only if it is readable already */
-    if (registration->on_state != NULL) {
+    if (registration->on_state != nullptr) {
         registration->on_state(registration->on_state_context, state);
     }
 }
@@ -89,7 +89,7 @@ static void server_changed(void *context, const struct rf_server_address *server
 int regfast_registration_state(struct regfast_registration *registration)
 {
     RF_DEFER_CANCELLATION();
-    const int code = check_handle(registration, NULL);
+    const int code = check_handle(registration, nullptr);
     if (code < 0) {
         return code;
     }
@@ -101,7 +101,7 @@ int regfast_registration_state(struct regfast_registration *registration)
 
 int regfast_registration_fd(const struct regfast_registration *registration)
 {
-    const int code = check_handle(registration, NULL);
+    const int code = check_handle(registration, nullptr);
     return code < 0 ? code : registration->state_fd;
 }
 
@@ -124,7 +124,7 @@ static int start_lease(struct regfast_registration *registration,
         (code = rf_register_read_meta(options, meta, &member->meta, err)) < 0) {
         return code;
     }
-    if (options->exclusive != NULL &&
+    if (options->exclusive != nullptr &&
         rf_meta_add_exclusive(member->meta, !rf_exclusive_is_unprotected(options->exclusive), meta,
                               &member->meta, err) < 0) {
         return -EINVAL;
@@ -137,8 +137,8 @@ static int start_lease(struct regfast_registration *registration,
 int regfast_served(struct regfast_registration *registration, const void *key, size_t key_size,
                    uint32_t cost)
 {
-    if (registration == NULL || registration->reporter == NULL || key_size > REGFAST_KEY_SIZE_MAX ||
-        (key == NULL && key_size > 0)) {
+    if (registration == nullptr || registration->reporter == nullptr ||
+        key_size > REGFAST_KEY_SIZE_MAX || (key == nullptr && key_size > 0)) {
         return -EINVAL;
     }
     return rf_reporter_served(registration->reporter, key, key_size, cost);
@@ -146,8 +146,8 @@ int regfast_served(struct regfast_registration *registration, const void *key, s
 
 int regfast_largest_key(struct regfast_registration *registration, char *ret_key, size_t *ret_size)
 {
-    if (registration == NULL || registration->reporter == NULL || ret_key == NULL ||
-        ret_size == NULL) {
+    if (registration == nullptr || registration->reporter == nullptr || ret_key == nullptr ||
+        ret_size == nullptr) {
         return -EINVAL;
     }
     return rf_reporter_largest_key(registration->reporter, ret_key, ret_size);
@@ -158,7 +158,7 @@ int regfast_largest_key(struct regfast_registration *registration, char *ret_key
 static int exclusive_new(struct regfast_registration *registration,
                          const struct regfast_register_options *options, struct rf_error *err)
 {
-    if (options->handover_watch == NULL) {
+    if (options->handover_watch == nullptr) {
         return rf_error_set(err, -EINVAL,
                             "handover_watch is NULL: the exclusive handover needs a watch");
     }
@@ -172,13 +172,13 @@ static int exclusive_new(struct regfast_registration *registration,
 
 static int check_exclusive(const struct regfast_registration *registration, const void *ret)
 {
-    const int code = check_handle(registration, NULL);
-    return code == 0 && (registration->exclusive == NULL || ret == NULL) ? -EINVAL : code;
+    const int code = check_handle(registration, nullptr);
+    return code == 0 && (registration->exclusive == nullptr || ret == nullptr) ? -EINVAL : code;
 }
 
 static bool is_key(const void *key, size_t key_size)
 {
-    return key_size <= REGFAST_KEY_SIZE_MAX && (key != NULL || key_size == 0);
+    return key_size <= REGFAST_KEY_SIZE_MAX && (key != nullptr || key_size == 0);
 }
 
 int regfast_acquire(struct regfast_registration *registration, const void *key, size_t key_size,
@@ -215,9 +215,9 @@ int regfast_receiver_new(struct regfast_registration *registration,
 int regfast_exclusive_ready(struct regfast_registration *registration, char *errbuf,
                             size_t errbuf_size)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = check_handle(registration, &err);
-    if (code == 0 && registration->exclusive == NULL) {
+    if (code == 0 && registration->exclusive == nullptr) {
         code = rf_error_set(&err, -EINVAL,
                             "the member is not exclusive: call regfast_registration_wait instead");
     }
@@ -246,7 +246,7 @@ int regfast_exclusive_remaining(struct regfast_registration *registration,
                                 struct regfast_keys **ret_keys, struct regfast_keys **ret_in_doubt)
 {
     RF_DEFER_CANCELLATION();
-    if (ret_in_doubt == NULL) {
+    if (ret_in_doubt == nullptr) {
         return -EINVAL;
     }
     const int code = check_exclusive(registration, ret_keys);
@@ -260,7 +260,7 @@ static int registration_new(const struct regfast_register_options *options,
                             struct regfast_registration **ret_registration, struct rf_error *err)
 {
     struct regfast_registration *registration = calloc(1, sizeof(*registration));
-    if (registration == NULL || (registration->runner = rf_runner_new(options)) == NULL) {
+    if (registration == nullptr || (registration->runner = rf_runner_new(options)) == nullptr) {
         free(registration);
         return rf_error_set(err, -ENOMEM, "no memory for a registration");
     }
@@ -280,7 +280,7 @@ static int registration_new(const struct regfast_register_options *options,
     if (code < 0) {
         return code;
     }
-    if (options->exclusive != NULL) {
+    if (options->exclusive != nullptr) {
         return exclusive_new(registration, options, err);
     }
     return rf_handover_new(options, registration->runner, &registration->handover, err);
@@ -289,7 +289,7 @@ static int registration_new(const struct regfast_register_options *options,
 void regfast_registration_free(struct regfast_registration *registration)
 {
     RF_DEFER_CANCELLATION();
-    if (check_handle(registration, NULL) == 0) {
+    if (check_handle(registration, nullptr) == 0) {
         rf_runner_close(registration->runner);
         rf_reporter_free(registration->reporter);
         rf_slow_start_free(registration->slow_start);
@@ -311,7 +311,7 @@ static int read_options(const struct regfast_register_options *options,
                         struct regfast_lease_options *ret_lease,
                         struct regfast_exclusive_options *ret_exclusive, struct rf_error *err)
 {
-    if (options == NULL) {
+    if (options == nullptr) {
         return rf_error_set(err, -EINVAL, "the options are NULL");
     }
     int code;
@@ -327,18 +327,19 @@ static int read_options(const struct regfast_register_options *options,
                                        sizeof(*ret_exclusive), err)) < 0) {
         return code;
     }
-    if (options->gossip != NULL && options->lease != NULL) {
+    if (options->gossip != nullptr && options->lease != nullptr) {
         return rf_error_set(err, -EINVAL, "both `gossip` and `lease` are set: choose one method");
     }
     if (ret_lease->no_discovery > 1) {
         return rf_error_set(err, -EINVAL, "lease option no_discovery %llu: allowed 0, 1",
                             (unsigned long long)ret_lease->no_discovery);
     }
-    ret_known->gossip = options->lease == NULL ? ret_gossip : NULL;
-    ret_known->lease = options->lease == NULL ? NULL : ret_lease;
-    ret_known->exclusive = ret_known->exclusive == NULL ? NULL : ret_exclusive;
+    ret_known->gossip = options->lease == nullptr ? ret_gossip : nullptr;
+    ret_known->lease = options->lease == nullptr ? nullptr : ret_lease;
+    ret_known->exclusive = ret_known->exclusive == nullptr ? nullptr : ret_exclusive;
     const char *registries = ret_known->registries;
-    if (registries == NULL || registries[0] == '\0' || strlen(registries) > REGISTRIES_TEXT_MAX) {
+    if (registries == nullptr || registries[0] == '\0' ||
+        strlen(registries) > REGISTRIES_TEXT_MAX) {
         return rf_error_set(err, -EINVAL, "registries: expected HOST:PORT,... of 1..%d bytes",
                             REGISTRIES_TEXT_MAX);
     }
@@ -349,21 +350,21 @@ static int start_threads(struct regfast_registration *registration,
                          const struct regfast_register_options *options, struct rf_error *err)
 {
     const struct rf_runner_transport transport =
-        registration->lease != NULL ? rf_lease_renewer_transport(registration->lease)
-                                    : rf_register_gossip_transport(registration);
+        registration->lease != nullptr ? rf_lease_renewer_transport(registration->lease)
+                                       : rf_register_gossip_transport(registration);
     int code = rf_runner_start(registration->runner, transport, err);
     if (code < 0) {
         return code;
     }
-    if (registration->exclusive != NULL) {
+    if (registration->exclusive != nullptr) {
         code = rf_exclusive_start(registration->exclusive, registration->lease, err);
-    } else if (registration->handover != NULL) {
+    } else if (registration->handover != nullptr) {
         code = rf_handover_start(registration->handover, err);
     } else if (options->slow_start_ms > 0) {
         code = rf_slow_start_new(options, registration->runner, rf_register_find_registries,
                                  registration, &registration->slow_start, err);
     }
-    if (code < 0 || registration->reporter == NULL) {
+    if (code < 0 || registration->reporter == nullptr) {
         return code;
     }
     return rf_reporter_start(registration->reporter, registration->exclusive, err);
@@ -374,25 +375,25 @@ int regfast_register(const struct regfast_register_options *options,
                      size_t errbuf_size)
 {
     RF_DEFER_CANCELLATION();
-    struct rf_error err = {0};
-    struct regfast_register_options known = {0};
+    struct rf_error err = {};
+    struct regfast_register_options known = {};
     struct regfast_gossip_options gossip;
     struct regfast_lease_options lease;
     struct regfast_exclusive_options exclusive;
-    struct regfast_registration *registration = NULL;
-    int code = ret_registration == NULL
+    struct regfast_registration *registration = nullptr;
+    int code = ret_registration == nullptr
                    ? rf_error_set(&err, -EINVAL, "ret_registration is NULL")
                    : read_options(options, &known, &gossip, &lease, &exclusive, &err);
     if (code == 0) {
         code = registration_new(&known, &registration, &err);
     }
-    if (code == 0 && known.lease != NULL) {
+    if (code == 0 && known.lease != nullptr) {
         code = start_lease(registration, &known, &err);
     } else if (code == 0) {
         char *registries = strdup(known.registries);
-        code = registries == NULL ? rf_error_set(&err, -ENOMEM, "no memory for a registration")
-                                  : rf_register_start_gossip(registration, &known, registries,
-                                                             state_set, server_changed, &err);
+        code = registries == nullptr ? rf_error_set(&err, -ENOMEM, "no memory for a registration")
+                                     : rf_register_start_gossip(registration, &known, registries,
+                                                                state_set, server_changed, &err);
         free(registries);
     }
     if (code == 0) {
@@ -408,7 +409,7 @@ int regfast_register(const struct regfast_register_options *options,
 
 const char *regfast_registration_addr(const struct regfast_registration *registration)
 {
-    return registration != NULL ? registration->advertised_addr : "";
+    return registration != nullptr ? registration->advertised_addr : "";
 }
 
 /* Returns 0 if joined, otherwise a negative code with the reason in `err`. */
@@ -418,7 +419,7 @@ static int check_joined(struct regfast_registration *registration, struct rf_err
     if (code < 0) {
         return code;
     }
-    if (registration->lease != NULL) {
+    if (registration->lease != nullptr) {
         return rf_lease_renewer_status(registration->lease, registration->advertised_addr, err);
     }
     struct rf_gossip_status status;
@@ -487,19 +488,19 @@ static int check_started(struct regfast_registration *registration, struct rf_er
     if (code == -EEXIST && waits_only_for_trial(registration)) {
         return 0;
     }
-    if (code == -ETIMEDOUT && registration->exclusive != NULL) {
+    if (code == -ETIMEDOUT && registration->exclusive != nullptr) {
         return explain_exclusive_timeout(registration, err);
     }
-    if (code == 0 || (code == -ETIMEDOUT && registration->lease != NULL)) {
+    if (code == 0 || (code == -ETIMEDOUT && registration->lease != nullptr)) {
         const int ramp_code = rf_slow_start_status(registration->slow_start, err);
         code = ramp_code < 0 ? ramp_code : code;
     }
-    if (code < 0 || registration->handover == NULL || registration->is_weight_accepted ||
+    if (code < 0 || registration->handover == nullptr || registration->is_weight_accepted ||
         is_unhealthy(registration)) {
         return code;
     }
     code = rf_handover_status(registration->handover, err);
-    if (code == 0 && registration->lease != NULL &&
+    if (code == 0 && registration->lease != nullptr &&
         !rf_lease_renewer_is_answered(registration->lease)) {
         code = rf_error_set(err, -ETIMEDOUT, "not registered yet: no registry has the weight");
     }
@@ -512,14 +513,14 @@ int regfast_registration_wait(struct regfast_registration *registration, uint32_
 {
     RF_DEFER_CANCELLATION();
     const uint64_t deadline_ns = rf_clock_ns() + timeout_ms * RF_MS;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code;
     while (((code = check_started(registration, &err)) == -ETIMEDOUT || code == -EEXIST) &&
            rf_clock_ns() < deadline_ns) {
         rf_clock_sleep(WAIT_STEP_MS * RF_MS); /* a signal only makes it poll earlier */
     }
-    const char *loopback_host = code == 0 ? atomic_load(&registration->loopback_host) : NULL;
-    if (loopback_host != NULL) {
+    const char *loopback_host = code == 0 ? atomic_load(&registration->loopback_host) : nullptr;
+    if (loopback_host != nullptr) {
         code = rf_server_loopback_error(loopback_host, registration->advertised_addr, &err);
     }
     return code < 0 ? rf_client_report(code, &err, errbuf, errbuf_size) : 0;
@@ -529,7 +530,7 @@ int regfast_set_weight(struct regfast_registration *registration, uint32_t weigh
                        size_t errbuf_size)
 {
     RF_DEFER_CANCELLATION();
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = rf_register_check_weight(weight, 0, &err);
     if (code < 0) {
         return rf_client_report(code, &err, errbuf, errbuf_size);
@@ -543,7 +544,7 @@ int regfast_set_weight(struct regfast_registration *registration, uint32_t weigh
 
 bool rf_registration_is_published(struct regfast_registration *registration)
 {
-    if (registration->lease == NULL) {
+    if (registration->lease == nullptr) {
         return true;
     }
     return rf_lease_renewer_is_answered(registration->lease);
@@ -553,7 +554,7 @@ int regfast_set_next_weight(struct regfast_registration *registration, int32_t n
                             char *errbuf, size_t errbuf_size)
 {
     RF_DEFER_CANCELLATION();
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = next_weight < RF_NO_NEXT_WEIGHT || next_weight > RF_REPLICAS_MAX
                    ? rf_error_set(&err, -EINVAL, "next weight %d, allowed 0..%d, or -1 for none",
                                   next_weight, RF_REPLICAS_MAX)
@@ -568,13 +569,13 @@ int regfast_handover(struct regfast_registration *registration, uint32_t weight,
                      size_t errbuf_size)
 {
     RF_DEFER_CANCELLATION();
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = rf_register_check_weight(weight, 0, &err);
     if (code < 0) {
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
     code = check_open(registration, &err);
-    if (code == 0 && registration->handover == NULL && registration->exclusive == NULL) {
+    if (code == 0 && registration->handover == nullptr && registration->exclusive == nullptr) {
         code = rf_error_set(&err, -EINVAL,
                             "handover is off: register with handover_send and handover_watch");
     }
@@ -590,18 +591,19 @@ int regfast_handover(struct regfast_registration *registration, uint32_t weight,
 void regfast_handover_received(struct regfast_registration *registration, const char *id)
 {
     RF_DEFER_CANCELLATION();
-    rf_handover_received(check_handle(registration, NULL) == 0 ? registration->handover : NULL, id);
+    rf_handover_received(
+        check_handle(registration, nullptr) == 0 ? registration->handover : nullptr, id);
 }
 
 static int set_health(struct regfast_registration *registration, struct rf_own_health health,
                       const char *output, char *errbuf, size_t errbuf_size)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = check_open(registration, &err);
     if (code < 0) {
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
-    (void)snprintf(health.output, sizeof(health.output), "%s", output != NULL ? output : "");
+    (void)snprintf(health.output, sizeof(health.output), "%s", output != nullptr ? output : "");
     rf_text_clean(health.output);
     code = rf_runner_set_health(registration->runner, health, &err);
     return rf_client_report(code, &err, errbuf, errbuf_size);
@@ -612,7 +614,7 @@ int regfast_set_healthy(struct regfast_registration *registration, int is_health
 {
     RF_DEFER_CANCELLATION();
     const struct rf_own_health health = {.is_unhealthy = is_healthy == 0};
-    return set_health(registration, health, NULL, errbuf, errbuf_size);
+    return set_health(registration, health, nullptr, errbuf, errbuf_size);
 }
 
 int rf_registration_set_failure(struct regfast_registration *registration, enum rf_failure failure,
@@ -639,25 +641,26 @@ static void stop(struct regfast_registration *registration)
 static int leave(struct regfast_registration *registration, uint32_t timeout_ms)
 {
     stop(registration);
-    if (registration->lease != NULL) {
+    if (registration->lease != nullptr) {
         const bool has_keys = rf_exclusive_stop(registration->exclusive);
         const int code = rf_lease_renewer_leave(registration->lease, has_keys, timeout_ms);
         rf_lease_renewer_free(registration->lease);
-        registration->lease = NULL;
+        registration->lease = nullptr;
         state_changed(registration, REGFAST_REGISTRATION_LEFT);
         return code;
     }
-    if (registration->gossip == NULL) {
+    if (registration->gossip == nullptr) {
         return 0;
     }
-    const int withdrawal = rf_gossip_set_next_weight(registration->gossip, RF_NO_NEXT_WEIGHT, NULL);
+    const int withdrawal =
+        rf_gossip_set_next_weight(registration->gossip, RF_NO_NEXT_WEIGHT, nullptr);
     (void)withdrawal; /* the leave ends the announcement anyway */
     struct rf_gossip_status status;
     bool is_alone =
         rf_gossip_get_status(registration->gossip, &status) == 0 && status.members_count == 1;
     int code = is_alone ? 0 : rf_gossip_leave(registration->gossip, timeout_ms);
     rf_gossip_free(registration->gossip);
-    registration->gossip = NULL;
+    registration->gossip = nullptr;
     state_set(registration, RF_GOSSIP_GONE);
     return code;
 }
@@ -666,24 +669,24 @@ static int leave(struct regfast_registration *registration, uint32_t timeout_ms)
 static void wait_ms(uint32_t time_ms)
 {
     const struct timespec end = rf_clock_timespec(rf_clock_ns() + time_ms * RF_MS);
-    while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &end, NULL) == EINTR) {
+    while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &end, nullptr) == EINTR) {
     }
 }
 
 int rf_registration_report_crash(struct regfast_registration *registration, uint32_t timeout_ms)
 {
-    if (registration->lease != NULL) {
+    if (registration->lease != nullptr) {
         stop(registration);
         return rf_lease_renewer_leave(registration->lease, true, timeout_ms);
     }
     const struct rf_gossip_health exited = {.has_exited = true};
-    int code = check_open(registration, NULL);
+    int code = check_open(registration, nullptr);
     if (code >= 0) {
-        code = rf_gossip_set_health(registration->gossip, &exited, NULL);
+        code = rf_gossip_set_health(registration->gossip, &exited, nullptr);
     }
     /* A Go registry ignores the health tag. While one is in the cluster, weight 0 is refused, and
      * only a leave moves the keys. */
-    if (rf_runner_set_weight(registration->runner, 0, false, NULL) == -EPERM) {
+    if (rf_runner_set_weight(registration->runner, 0, false, nullptr) == -EPERM) {
         return leave(registration, timeout_ms);
     }
     wait_ms(timeout_ms < CRASH_GOSSIP_MS ? timeout_ms : CRASH_GOSSIP_MS);
@@ -706,7 +709,7 @@ static int drain_and_leave(struct regfast_registration *registration, uint32_t d
 static int report_leave(const struct regfast_registration *registration, int code, char *errbuf,
                         size_t errbuf_size)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (rf_exclusive_check_loss(registration->exclusive, &err) < 0) {
         code = REGFAST_ESTATELOST;
     } else if (code < 0) {
@@ -720,7 +723,7 @@ int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms
                   size_t errbuf_size)
 {
     RF_DEFER_CANCELLATION();
-    struct rf_error err = {0};
+    struct rf_error err = {};
     const int code = check_handle(registration, &err);
     return code < 0
                ? rf_client_report(code, &err, errbuf, errbuf_size)
@@ -731,7 +734,7 @@ int regfast_drain_and_leave(struct regfast_registration *registration, uint32_t 
                             uint32_t leave_timeout_ms, char *errbuf, size_t errbuf_size)
 {
     RF_DEFER_CANCELLATION();
-    struct rf_error err = {0};
+    struct rf_error err = {};
     const int code = check_handle(registration, &err);
     return code < 0 ? rf_client_report(code, &err, errbuf, errbuf_size)
                     : report_leave(registration,

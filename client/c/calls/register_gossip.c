@@ -22,7 +22,7 @@
 
 static int check_id(const char *id, struct rf_error *err)
 {
-    if (id == NULL) {
+    if (id == nullptr) {
         return rf_error_set(err, -EINVAL, "no id: it is required");
     }
     int code = rf_gossip_name_check(id, err);
@@ -33,13 +33,13 @@ static int check_id(const char *id, struct rf_error *err)
 static int tags_set(struct regfast_registration *registration,
                     const struct regfast_register_options *options, struct rf_error *err)
 {
-    if (options->group == NULL) {
+    if (options->group == nullptr) {
         return rf_error_set(err, -EINVAL, "no group: it is required");
     }
     struct rf_member member = rf_member_from_options(options);
     member.weight = RF_REPLICAS_DEFAULT;
     int code = rf_member_check(&member, err);
-    if (code == 0 && options->placement != NULL) {
+    if (code == 0 && options->placement != nullptr) {
         struct rf_placement_spec spec;
         code = rf_placement_spec_parse(options->placement, &spec, err);
     }
@@ -48,9 +48,9 @@ static int tags_set(struct regfast_registration *registration,
     }
     RF_FIELD_EACH(field, rf_member_fields, 0) {
         char *value = registration->values[field - rf_member_fields];
-        if (field->tag != NULL && rf_field_is_set(field, &member) && rf_field_is_string(field)) {
+        if (field->tag != nullptr && rf_field_is_set(field, &member) && rf_field_is_string(field)) {
             strcpy(value, rf_field_text(field, &member));
-        } else if (field->tag != NULL && rf_field_is_set(field, &member)) {
+        } else if (field->tag != nullptr && rf_field_is_set(field, &member)) {
             snprintf(value, sizeof(registration->values[0]), "%u",
                      (unsigned)rf_field_number(field, &member));
         }
@@ -127,15 +127,15 @@ static int meta_tags_set(struct regfast_registration *registration,
                          const struct regfast_register_options *options, struct rf_error *err)
 {
     char buffer[RF_META_TEXT_SIZE];
-    const char *meta = NULL;
+    const char *meta = nullptr;
     const int code = rf_register_read_meta(options, buffer, &meta, err);
-    if (code < 0 || meta == NULL) {
+    if (code < 0 || meta == nullptr) {
         return code;
     }
     const size_t own_count = list_tags(registration);
     const size_t used = tags_size(registration->tags, own_count) + HEAD_SIZE + CHECK_SIZE +
                         (options->weight == 0 ? REPLICAS_SIZE : 0) + WEIGHT_TAGS_SIZE +
-                        (registration->handover != NULL ? NEXT_WEIGHT_SIZE : 0) +
+                        (registration->handover != nullptr ? NEXT_WEIGHT_SIZE : 0) +
                         (registration->addr[0] == ':' ? HOST_SIZE : 0);
     rf_meta_split(meta, &registration->meta);
     for (size_t i = 0; i < registration->meta.count; i++) {
@@ -186,7 +186,7 @@ static int configure(struct regfast_registration *registration,
         .keyring_file = options->gossip->keyring_file,
         .label = options->gossip->label,
         .name = options->id,
-        .bind = options->gossip->bind == NULL ? BIND_DEFAULT : options->gossip->bind,
+        .bind = options->gossip->bind == nullptr ? BIND_DEFAULT : options->gossip->bind,
         .advertise = options->gossip->bind_advertise,
         .tags = registration->tags,
         .tags_count = list_tags(registration),
@@ -194,15 +194,15 @@ static int configure(struct regfast_registration *registration,
         .finds_server = true,
         .waits_for_name = true,
         .checks_weight = true,
-        .starts_draining = registration->handover != NULL || options->slow_start_ms > 0,
+        .starts_draining = registration->handover != nullptr || options->slow_start_ms > 0,
         .starts_unhealthy = options->starts_unhealthy != 0,
         .on_state_context = registration,
     };
-    if (options->gossip->encryption != NULL &&
+    if (options->gossip->encryption != nullptr &&
         rf_encryption_parse(options->gossip->encryption, &ret_config->encryption, err) < 0) {
         return -EINVAL;
     }
-    return options->gossip->profile == NULL
+    return options->gossip->profile == nullptr
                ? 0
                : rf_gossip_profile_parse(options->gossip->profile, &ret_config->profile, err);
 }
@@ -238,12 +238,12 @@ int rf_register_start_gossip(struct regfast_registration *registration,
     config.on_server = on_server;
     config.seeds = seeds;
     config.seeds_count = (size_t)seeds_count;
-    if (options->gossip->bind == NULL && options->gossip->bind_advertise == NULL &&
+    if (options->gossip->bind == nullptr && options->gossip->bind_advertise == nullptr &&
         are_local(seeds, config.seeds_count)) {
         config.bind = seeds_count > 0 && seeds[0][0] == '[' ? BIND_LOCAL_V6 : BIND_LOCAL;
         config.widens_bind = true;
     }
-    if (options->gossip->encrypt != NULL) {
+    if (options->gossip->encrypt != nullptr) {
         code = rf_key_parse(options->gossip->encrypt, strlen(options->gossip->encrypt), key_bytes,
                             err);
         if (code < 0) {
@@ -266,7 +266,7 @@ int rf_register_start_gossip(struct regfast_registration *registration,
 int rf_register_find_registries(void *context, char *text, size_t size)
 {
     struct regfast_registration *registration = context;
-    struct rf_gossip_members *nodes = NULL;
+    struct rf_gossip_members *nodes = nullptr;
     if (atomic_load(&registration->state) == REGFAST_REGISTRATION_JOINING ||
         rf_gossip_members(registration->gossip, &nodes) < 0) {
         return -EAGAIN;
@@ -277,11 +277,11 @@ int rf_register_find_registries(void *context, char *text, size_t size)
     for (size_t i = 0; i < nodes->count; i++) {
         const struct rf_gossip_member *node = &nodes->items[i];
         const char *addr = rf_gossip_member_tag(node, "addr");
-        if (node->state != RF_MEMBER_ALIVE || addr == NULL ||
+        if (node->state != RF_MEMBER_ALIVE || addr == nullptr ||
             !rf_text_is_equal(rf_gossip_member_tag(node, "group"), RF_REGISTRY_GROUP)) {
             continue;
         }
-        has_go_registry |= rf_gossip_member_tag(node, RF_PLACEMENT_TAG) == NULL;
+        has_go_registry |= rf_gossip_member_tag(node, RF_PLACEMENT_TAG) == nullptr;
         if (count < RF_REGISTRIES_CONFIGURED_MAX && used + 1 + strlen(addr) < size) {
             used +=
                 (size_t)snprintf(text + used, size - used, "%s%s", count++ > 0 ? "," : "", addr);

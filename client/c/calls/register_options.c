@@ -10,8 +10,8 @@
 int rf_register_read_addr(const char *addr, char *ret_addr, struct rf_error *err)
 {
     struct rf_host_port host_port;
-    int code = addr == NULL ? rf_error_set(err, -EINVAL, "it is required: HOST:PORT")
-                            : rf_host_port_parse(addr, 0, &host_port, err);
+    int code = addr == nullptr ? rf_error_set(err, -EINVAL, "it is required: HOST:PORT")
+                               : rf_host_port_parse(addr, 0, &host_port, err);
     if (code < 0) {
         return rf_error_prefix(err, code, "addr");
     }
@@ -41,7 +41,7 @@ int rf_register_read_meta(const struct regfast_register_options *options,
         return rf_error_set(err, -EINVAL, "meta: %zu pairs, allowed %d", options->meta_count,
                             RF_META_PAIRS_MAX);
     }
-    if (options->meta_count > 0 && options->meta == NULL) {
+    if (options->meta_count > 0 && options->meta == nullptr) {
         return rf_error_set(err, -EINVAL, "meta is NULL, but meta_count is %zu",
                             options->meta_count);
     }

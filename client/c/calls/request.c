@@ -14,12 +14,12 @@ enum {
 
 static int check_group(const char *group, struct rf_error *err)
 {
-    size_t size = group == NULL ? 0 : strnlen(group, RF_NAME_SIZE_MAX + 1);
+    size_t size = group == nullptr ? 0 : strnlen(group, RF_NAME_SIZE_MAX + 1);
     if (size < 1 || size > RF_NAME_SIZE_MAX) {
         return rf_error_set(err, -EINVAL, "group name %s: allowed 1..%d bytes",
-                            group == NULL ? "NULL"
-                            : size == 0   ? "of 0 bytes"
-                                          : "is too long",
+                            group == nullptr ? "NULL"
+                            : size == 0      ? "of 0 bytes"
+                                             : "is too long",
                             RF_NAME_SIZE_MAX);
     }
     return 0;
@@ -27,7 +27,7 @@ static int check_group(const char *group, struct rf_error *err)
 
 static int check_key(const void *key, size_t key_size, struct rf_error *err)
 {
-    if (key == NULL && key_size > 0) {
+    if (key == nullptr && key_size > 0) {
         return rf_error_set(err, -EINVAL, "the key is NULL, its size is %zu", key_size);
     }
     if (key_size > REGFAST_KEY_SIZE_MAX) {
@@ -39,7 +39,7 @@ static int check_key(const void *key, size_t key_size, struct rf_error *err)
 
 static int check_keys(const struct regfast_key *keys, size_t count, struct rf_error *err)
 {
-    if (keys == NULL && count > 0) {
+    if (keys == nullptr && count > 0) {
         return rf_error_set(err, -EINVAL, "the keys are NULL, their count is %zu", count);
     }
     for (size_t i = 0; i < count; i++) {
@@ -65,12 +65,12 @@ static int check_options(struct rf_request *request, struct rf_error *err)
 static int check(struct rf_request *request, struct rf_error *err)
 {
     const enum rf_wire_op op = request->op;
-    if (request->client == NULL) {
+    if (request->client == nullptr) {
         return rf_error_set(err, -EINVAL, "the client is NULL");
     }
     request->deadline_ns = rf_client_deadline_ns(request->client);
     /* An empty batch needs no result array: an empty vector may have a NULL pointer. */
-    if (request->ret == NULL && !(op == RF_WIRE_MATCH_MANY && request->count == 0)) {
+    if (request->ret == nullptr && !(op == RF_WIRE_MATCH_MANY && request->count == 0)) {
         return rf_error_set(err, -EINVAL, "the pointer to the result is NULL");
     }
     if (op == RF_WIRE_NONE || op == RF_WIRE_PING || op == RF_WIRE_INFO || op == RF_WIRE_GROUPS ||
@@ -119,7 +119,7 @@ size_t rf_request_fit(const struct rf_request *request)
 
 static struct rf_slice group_of(const struct rf_request *request)
 {
-    return rf_slice(request->group, request->group == NULL ? 0 : strlen(request->group));
+    return rf_slice(request->group, request->group == nullptr ? 0 : strlen(request->group));
 }
 
 size_t rf_request_size_max(const struct rf_request *request)
@@ -186,14 +186,14 @@ int rf_request_send(const struct rf_request *request, struct rf_call *call, stru
     uint8_t small[STACK_FRAME_SIZE];
     const size_t size = rf_request_size_max(request);
     uint8_t *frame = size <= sizeof(small) ? small : malloc(size);
-    if (frame == NULL) {
+    if (frame == nullptr) {
         return rf_error_set(err, -ENOMEM, "no memory for a request of %zu bytes", size);
     }
     call->frame = frame;
     call->frame_size = rf_request_encode(request, frame, size);
     call->deadline_ns = request->deadline_ns;
     const int code = rf_client_call(request->client, call, err);
-    call->frame = NULL;
+    call->frame = nullptr;
     if (frame != small) {
         free(frame);
     }
@@ -203,7 +203,7 @@ int rf_request_send(const struct rf_request *request, struct rf_call *call, stru
 int rf_request_do(struct rf_request *request, struct rf_call *call, char *errbuf,
                   size_t errbuf_size)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = rf_request_begin(request, &err);
     if (code == 0) {
         code = rf_request_send(request, call, &err);
@@ -234,7 +234,7 @@ const char *regfast_strerror(int code)
 
 int rf_client_report(int code, const struct rf_error *err, char *errbuf, size_t errbuf_size)
 {
-    if (code < 0 && errbuf != NULL && errbuf_size > 0) {
+    if (code < 0 && errbuf != nullptr && errbuf_size > 0) {
         (void)snprintf(errbuf, errbuf_size, "%s",
                        err->text[0] != '\0' ? err->text : regfast_strerror(code));
     }

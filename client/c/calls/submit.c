@@ -41,7 +41,7 @@ static int submit(const struct rf_request *request, const union answer *answer, 
     const bool is_empty = request->op == RF_WIRE_MATCH_MANY && request->count == 0;
     const size_t size_max = rf_request_size_max(request);
     struct submission *submission = malloc(sizeof(*submission) + size_max);
-    if (submission == NULL) {
+    if (submission == nullptr) {
         return rf_error_set(err, -ENOMEM, "no memory for a request of %zu bytes", size_max);
     }
     const size_t frame_size =
@@ -76,7 +76,7 @@ static int submit(const struct rf_request *request, const union answer *answer, 
 static int submit_key(struct rf_request *request, const union answer *answer, void *user,
                       char *errbuf, size_t errbuf_size)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = rf_request_enter(request, &err);
     if (code == 0) {
         code = submit(request, answer, user, &err);
@@ -126,7 +126,7 @@ int regfast_submit_match_many(struct regfast_client *client, const char *group,
                               struct regfast_owner *owners, void *user, char *errbuf,
                               size_t errbuf_size)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     struct rf_request request = {.op = RF_WIRE_MATCH_MANY,
                                  .client = client,
                                  .ret = owners,
@@ -154,19 +154,19 @@ int regfast_submit_match_many(struct regfast_client *client, const char *group,
 int regfast_next_completion(struct regfast_client *client,
                             struct regfast_completion *ret_completion)
 {
-    if (client == NULL || ret_completion == NULL) {
+    if (client == nullptr || ret_completion == nullptr) {
         return -EINVAL;
     }
     /* Only a lock needs a deadline, and reading the clock would cost more than the rest. */
-    const int code =
-        rf_client_enter(client, client->lock != NULL ? rf_client_deadline_ns(client) : 0, NULL);
+    const int code = rf_client_enter(
+        client, client->lock != nullptr ? rf_client_deadline_ns(client) : 0, nullptr);
     if (code < 0) {
         return code;
     }
     free(client->submissions.taken);
     client->submissions.taken = rf_calls_pop(&client->done);
     const struct rf_call *call = client->submissions.taken;
-    if (call != NULL) {
+    if (call != nullptr) {
         RF_ASSERT(client->submissions.count > 0 && client->submissions.size >= call->frame_size);
         client->submissions.count--;
         client->submissions.size -= call->frame_size;
@@ -177,29 +177,29 @@ int regfast_next_completion(struct regfast_client *client,
         };
     }
     rf_client_leave(client);
-    return call != NULL;
+    return call != nullptr;
 }
 
 void rf_client_drop_submissions(struct regfast_client *client)
 {
     RF_ASSERT(client->submissions.count == client->calls.count + client->done.count);
     struct rf_call *call;
-    while ((call = rf_calls_pop(&client->calls)) != NULL) {
+    while ((call = rf_calls_pop(&client->calls)) != nullptr) {
         RF_ASSERT(call->is_submitted); /* no thread is in a blocking call now */
         free(call);
     }
-    while ((call = rf_calls_pop(&client->done)) != NULL) {
+    while ((call = rf_calls_pop(&client->done)) != nullptr) {
         free(call);
     }
     free(client->submissions.taken);
-    client->submissions = (struct rf_submissions){0};
+    client->submissions = (struct rf_submissions){};
 }
 
 /* ---- event loops ---- */
 
 int regfast_fd(const struct regfast_client *client)
 {
-    if (client == NULL) {
+    if (client == nullptr) {
         return -EINVAL;
     }
     return client->process == getpid() ? client->link.epoll_fd : REGFAST_EFORKED;
@@ -207,10 +207,10 @@ int regfast_fd(const struct regfast_client *client)
 
 int regfast_timeout_ms(struct regfast_client *client)
 {
-    if (client == NULL) {
+    if (client == nullptr) {
         return -1;
     }
-    if (rf_client_enter(client, rf_client_deadline_ns(client), NULL) < 0) {
+    if (rf_client_enter(client, rf_client_deadline_ns(client), nullptr) < 0) {
         return 0; /* regfast_process reports the error */
     }
     uint64_t next_ns = client->done.count > 0 ? 0 : rf_client_next_ns(client);
@@ -221,7 +221,7 @@ int regfast_timeout_ms(struct regfast_client *client)
 int regfast_process(struct regfast_client *client, char *errbuf, size_t errbuf_size)
 {
     RF_DEFER_CANCELLATION();
-    struct rf_error err = {0};
+    struct rf_error err = {};
     struct rf_request request = {.op = RF_WIRE_NONE, .client = client, .ret = &err};
     int code = rf_request_enter(&request, &err);
     if (code < 0) {

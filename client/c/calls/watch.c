@@ -13,7 +13,7 @@ static int start_watch(struct regfast_client *client, const char *group,
                        const struct regfast_watch *inherited, struct regfast_watch **ret_watch,
                        char *errbuf, size_t errbuf_size)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     struct rf_request request = {
         .op = RF_WIRE_WATCH, .client = client, .ret = ret_watch, .group = group};
     int code = rf_request_enter(&request, &err);
@@ -28,14 +28,14 @@ int regfast_watch(struct regfast_client *client, const char *group,
                   struct regfast_watch **ret_watch, char *errbuf, size_t errbuf_size)
 {
     RF_DEFER_CANCELLATION();
-    return start_watch(client, group, NULL, ret_watch, errbuf, errbuf_size);
+    return start_watch(client, group, nullptr, ret_watch, errbuf, errbuf_size);
 }
 
 int regfast_watch_after_fork(struct regfast_client *client, const struct regfast_watch *inherited,
                              struct regfast_watch **ret_watch, char *errbuf, size_t errbuf_size)
 {
     RF_DEFER_CANCELLATION();
-    if (inherited == NULL || !rf_replica_is_inherited(inherited->replica)) {
+    if (inherited == nullptr || !rf_replica_is_inherited(inherited->replica)) {
         struct rf_error err;
         const int code = rf_error_set(
             &err, -EINVAL, "the watch is NULL or not from a parent process: use regfast_watch");
@@ -47,11 +47,11 @@ int regfast_watch_after_fork(struct regfast_client *client, const struct regfast
 void regfast_watch_close(struct regfast_watch *watch)
 {
     RF_DEFER_CANCELLATION();
-    if (watch == NULL) {
+    if (watch == nullptr) {
         return;
     }
     struct regfast_client *client = watch->client;
-    if (rf_client_enter(client, UINT64_MAX, NULL) < 0) {
+    if (rf_client_enter(client, UINT64_MAX, nullptr) < 0) {
         return; /* a background client is unusable in a forked child */
     }
     rf_client_watch_end(watch);
@@ -70,16 +70,16 @@ static void get_status(struct regfast_watch *watch, struct regfast_watch_status 
 /* Call before taking the replica's mutex, which may be locked for ever in a forked child. */
 static int check_watch(const struct regfast_watch *watch, const void *ret, struct rf_error *err)
 {
-    if (watch == NULL || ret == NULL) {
+    if (watch == nullptr || ret == nullptr) {
         return rf_error_set(err, -EINVAL, "%s is NULL",
-                            watch == NULL ? "the watch" : "the pointer to the result");
+                            watch == nullptr ? "the watch" : "the pointer to the result");
     }
     return rf_replica_is_inherited(watch->replica) ? REGFAST_EFORKED : 0;
 }
 
 int regfast_watch_status(struct regfast_watch *watch, struct regfast_watch_status *ret_status)
 {
-    const int code = check_watch(watch, ret_status, NULL);
+    const int code = check_watch(watch, ret_status, nullptr);
     if (code < 0 || ret_status->size < RF_WATCH_STATUS_SIZE_MIN) {
         return code < 0 ? code : -EINVAL;
     }
@@ -93,7 +93,7 @@ int regfast_watch_status(struct regfast_watch *watch, struct regfast_watch_statu
 int regfast_watch_members(struct regfast_watch *watch, struct regfast_member_list **ret_list,
                           char *errbuf, size_t errbuf_size)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = check_watch(watch, ret_list, &err);
     if (code < 0) {
         return rf_client_report(code, &err, errbuf, errbuf_size);
@@ -105,7 +105,7 @@ int regfast_watch_members(struct regfast_watch *watch, struct regfast_member_lis
 int regfast_reader_new(struct regfast_watch *watch, struct regfast_reader **ret_reader,
                        char *errbuf, size_t errbuf_size)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = check_watch(watch, ret_reader, &err);
     if (code < 0) {
         return rf_client_report(code, &err, errbuf, errbuf_size);
@@ -118,8 +118,8 @@ int regfast_tracker_new(struct regfast_watch *watch, const char *id,
                         struct regfast_tracker **ret_tracker, char *errbuf, size_t errbuf_size)
 {
     RF_DEFER_CANCELLATION();
-    struct rf_error err = {0};
-    const size_t id_size = id == NULL ? 0 : strlen(id);
+    struct rf_error err = {};
+    const size_t id_size = id == nullptr ? 0 : strlen(id);
     int code = id_size < 1 || id_size > RF_NAME_SIZE_MAX
                    ? rf_error_set(&err, -EINVAL, "id of %zu bytes: allowed 1..%d", id_size,
                                   RF_NAME_SIZE_MAX)
@@ -195,7 +195,7 @@ int regfast_watch_wait(struct regfast_watch *watch, uint64_t updates_seen, uint3
                        char *errbuf, size_t errbuf_size)
 {
     RF_DEFER_CANCELLATION();
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = check_watch(watch, &err, &err);
     if (code < 0) {
         return rf_client_report(code, &err, errbuf, errbuf_size);

@@ -71,7 +71,7 @@ static inline void rf_calls_remove(struct rf_calls *calls, struct rf_call *call)
 static inline struct rf_call *rf_calls_pop(struct rf_calls *calls)
 {
     struct rf_call *call = rf_calls_first(calls);
-    if (call != NULL) {
+    if (call != nullptr) {
         rf_calls_remove(calls, call);
     }
     return call;
@@ -81,6 +81,6 @@ static inline struct rf_call *rf_calls_pop(struct rf_calls *calls)
 static inline struct rf_calls rf_calls_take(struct rf_calls *calls)
 {
     const struct rf_calls all = *calls;
-    *calls = (struct rf_calls){0};
+    *calls = (struct rf_calls){};
     return all;
 }

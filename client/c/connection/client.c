@@ -29,7 +29,7 @@ static int check_process(struct regfast_client *client, struct rf_error *err)
     if (client->process == rf_process_id()) {
         return 0;
     }
-    if (client->lock != NULL) {
+    if (client->lock != nullptr) {
         return rf_error_set(
             err, REGFAST_EFORKED,
             "a background client cannot be used in a child process: open another client");
@@ -46,12 +46,12 @@ static int check_process(struct regfast_client *client, struct rf_error *err)
 int rf_client_ref(struct regfast_client *client, struct rf_error *err)
 {
     const int code = check_process(client, err);
-    return code == 0 && client->lock != NULL ? rf_lock_ref(client->lock, err) : code;
+    return code == 0 && client->lock != nullptr ? rf_lock_ref(client->lock, err) : code;
 }
 
 void rf_client_unref(struct regfast_client *client)
 {
-    if (client->lock != NULL) {
+    if (client->lock != nullptr) {
         rf_lock_unref(client->lock);
     }
 }
@@ -59,8 +59,8 @@ void rf_client_unref(struct regfast_client *client)
 int rf_client_enter(struct regfast_client *client, uint64_t deadline_ns, struct rf_error *err)
 {
     const int code = check_process(client, err);
-    return code == 0 && client->lock != NULL ? rf_lock_acquire(client->lock, deadline_ns, err)
-                                             : code;
+    return code == 0 && client->lock != nullptr ? rf_lock_acquire(client->lock, deadline_ns, err)
+                                                : code;
 }
 
 /* Wakes the background thread if work is due before its next wakeup. */
@@ -75,7 +75,7 @@ static void wake_if_earlier(struct regfast_client *client)
 static void wake_callers(struct rf_calls *calls)
 {
     const struct rf_call *call;
-    while ((call = rf_calls_pop(calls)) != NULL) {
+    while ((call = rf_calls_pop(calls)) != nullptr) {
         struct rf_waiter *waiter = call->waiter;
         atomic_store_explicit(&waiter->is_woken, true, memory_order_release);
         (void)sem_post(&waiter->semaphore); /* cannot overflow */
@@ -85,7 +85,7 @@ static void wake_callers(struct rf_calls *calls)
 /* Wakes callers only after unlocking, because each of them may preempt this thread. */
 void rf_client_leave(struct regfast_client *client)
 {
-    if (client->lock == NULL) {
+    if (client->lock == nullptr) {
         return;
     }
     struct rf_calls completed = rf_calls_take(&client->to_wake);
@@ -96,7 +96,7 @@ void rf_client_leave(struct regfast_client *client)
 
 int rf_client_wait_change(struct regfast_client *client, uint64_t deadline_ns, struct rf_error *err)
 {
-    if (client->lock != NULL) {
+    if (client->lock != nullptr) {
         wake_if_earlier(client);
         return rf_lock_wait_change(client->lock, deadline_ns, err);
     }
@@ -147,7 +147,7 @@ static int await_completion(struct regfast_client *client, struct rf_call *call)
 /* A single caller sends its own request, which saves waking the background thread for that. */
 static void run_shared_call(struct regfast_client *client, struct rf_call *call)
 {
-    struct rf_waiter waiter = {0};
+    struct rf_waiter waiter = {};
     int code = 0;
     (void)sem_init(&waiter.semaphore, 0, 0); /* cannot fail for these values */
     call->waiter = &waiter;
@@ -164,19 +164,19 @@ static void run_shared_call(struct regfast_client *client, struct rf_call *call)
         call->code = rf_lock_explain(code, &call->err);
     }
     atomic_fetch_sub(&client->callers_count, 1);
-    call->waiter = NULL;
+    call->waiter = nullptr;
     (void)sem_destroy(&waiter.semaphore);
 }
 
 int rf_client_call(struct regfast_client *client, struct rf_call *call, struct rf_error *err)
 {
     RF_ASSERT(!call->is_submitted);
-    if (client->lock == NULL) {
+    if (client->lock == nullptr) {
         run_call(client, call);
     } else {
         run_shared_call(client, call);
     }
-    if (call->code < 0 && err != NULL) {
+    if (call->code < 0 && err != nullptr) {
         *err = call->err;
     }
     return call->code;
@@ -189,7 +189,7 @@ static void start_queued_calls(struct regfast_client *client)
     struct rf_calls calls = rf_call_queue_take(&client->queue);
     const uint64_t now_ns = rf_clock_ns();
     struct rf_call *call;
-    while ((call = rf_calls_pop(&calls)) != NULL) {
+    while ((call = rf_calls_pop(&calls)) != nullptr) {
         rf_client_start(client, call, now_ns);
     }
 }
@@ -207,7 +207,7 @@ static uint64_t next_wakeup_ns(const struct regfast_client *client)
 static void *run(void *context)
 {
     struct regfast_client *client = context;
-    while (rf_lock_acquire(client->lock, UINT64_MAX, NULL) == 0) {
+    while (rf_lock_acquire(client->lock, UINT64_MAX, nullptr) == 0) {
         rf_fork_block();
         rf_link_wait(&client->link, 0);
         rf_client_receive(client);
@@ -222,19 +222,19 @@ static void *run(void *context)
             rf_link_sleep(&client->link, rf_timeout_ms(wake_ns, rf_clock_ns()));
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void free_thread_state(struct regfast_client *client)
 {
     rf_call_queue_fini(&client->queue);
     rf_lock_free(client->lock);
-    client->lock = NULL;
+    client->lock = nullptr;
 }
 
 int rf_client_start_thread(struct regfast_client *client, struct rf_error *err)
 {
-    RF_ASSERT(client->lock == NULL);
+    RF_ASSERT(client->lock == nullptr);
     int code = rf_lock_new(&client->lock, err);
     if (code < 0) {
         return code;
@@ -262,6 +262,6 @@ void rf_client_stop_thread(struct regfast_client *client)
     wake_callers(&client->to_wake);
     rf_lock_drain(client->lock);
     rf_link_wake(&client->link);
-    (void)pthread_join(client->thread, NULL); /* cannot fail */
+    (void)pthread_join(client->thread, nullptr); /* cannot fail */
     free_thread_state(client);
 }

@@ -28,7 +28,7 @@ enum { POLL_INTERVAL_MS = 2000 };
 /* Names the file, unless a token was given in place of its path. */
 static int name_file(int code, const char *what, const char *path, struct rf_error *err)
 {
-    if (code == -ENOENT && strstr(path, RF_TOKEN_PREFIX) != NULL) {
+    if (code == -ENOENT && strstr(path, RF_TOKEN_PREFIX) != nullptr) {
         return rf_error_set(err, code, "%s: no such file; expected a path, not a token", what);
     }
     return rf_error_prefix(err, code == RF_ELIMIT ? -EINVAL : code, "%s '%.128s'", what, path);
@@ -36,7 +36,7 @@ static int name_file(int code, const char *what, const char *path, struct rf_err
 
 static int read_ca(struct rf_credentials *credentials, struct rf_error *err)
 {
-    struct rf_slice pem = {0};
+    struct rf_slice pem = {};
     int code = rf_pem_file_read(credentials->ca_file, &pem, err);
     if (code == 0 && !rf_slice_equal(pem, credentials->ca_pem)) {
         SSL_CTX *tls;
@@ -64,10 +64,11 @@ static void read_files(struct rf_credentials *credentials, char *ret_token)
 {
     struct rf_error *ca = &credentials->ca_state.error;
     struct rf_error *token = &credentials->token_state.error;
-    ca->code = credentials->ca_file != NULL ? read_ca(credentials, ca) : 0;
-    token->code =
-        credentials->token_file != NULL ? read_token(credentials->token_file, ret_token, token) : 0;
-    if (credentials->token_file != NULL && token->code == 0 &&
+    ca->code = credentials->ca_file != nullptr ? read_ca(credentials, ca) : 0;
+    token->code = credentials->token_file != nullptr
+                      ? read_token(credentials->token_file, ret_token, token)
+                      : 0;
+    if (credentials->token_file != nullptr && token->code == 0 &&
         strcmp(ret_token, credentials->refused_token) == 0) {
         (void)name_file(rf_error_set(token, RF_EAUTH, "a registry has refused its new token"),
                         "token file", credentials->token_file, token);
@@ -93,7 +94,7 @@ static void report(struct rf_credentials_file *file, const char *what)
 
 uint64_t rf_credentials_poll(struct rf_credentials *credentials, uint64_t now_ns)
 {
-    if ((credentials->ca_file == NULL && credentials->token_file == NULL) ||
+    if ((credentials->ca_file == nullptr && credentials->token_file == nullptr) ||
         !rf_application_log_is_set()) {
         return UINT64_MAX;
     }
@@ -117,8 +118,8 @@ void rf_credentials_note_answer(struct rf_credentials *credentials, bool is_acce
 bool rf_credentials_has_new_token(const struct rf_credentials *credentials)
 {
     char token[sizeof(credentials->token)];
-    const bool is_new = credentials->token_file != NULL &&
-                        rf_token_read(credentials->token_file, token, NULL) == 0 &&
+    const bool is_new = credentials->token_file != nullptr &&
+                        rf_token_read(credentials->token_file, token, nullptr) == 0 &&
                         strcmp(token, credentials->token) != 0;
     OPENSSL_cleanse(token, sizeof(token));
     return is_new;
@@ -153,12 +154,12 @@ void rf_credentials_explain(const struct rf_credentials *credentials, struct rf_
 /* An empty value usually comes from a missing secret, and must not turn security off. */
 static int choose(const char **value, const char *what, const char *variable, struct rf_error *err)
 {
-    if (*value != NULL) {
+    if (*value != nullptr) {
         return **value == '\0' ? rf_error_set(err, -EINVAL, "the option for the %s is empty", what)
                                : 0;
     }
     *value = secure_getenv(variable);
-    return *value != NULL && **value == '\0'
+    return *value != nullptr && **value == '\0'
                ? rf_error_set(err, -EINVAL, "%s is set but empty; set it to the %s, or unset it",
                               variable, what)
                : 0;
@@ -167,12 +168,12 @@ static int choose(const char **value, const char *what, const char *variable, st
 /* A daemon changes its directory. Links stay unresolved, since a rotation may replace them. */
 static int copy_path(const char *path, char **ret_path, struct rf_error *err)
 {
-    char *directory = path[0] == '/' ? NULL : getcwd(NULL, 0);
-    const int size = directory != NULL ? asprintf(ret_path, "%s/%s", directory, path)
-                                       : asprintf(ret_path, "%s", path);
+    char *directory = path[0] == '/' ? nullptr : getcwd(nullptr, 0);
+    const int size = directory != nullptr ? asprintf(ret_path, "%s/%s", directory, path)
+                                          : asprintf(ret_path, "%s", path);
     free(directory);
     if (size < 0) {
-        *ret_path = NULL;
+        *ret_path = nullptr;
         return rf_error_set(err, -ENOMEM, "no memory for a path");
     }
     return 0;
@@ -198,35 +199,36 @@ static int set_tls(struct rf_credentials *credentials, const char *ca_file, cons
         (code = choose(&name, "server name", SERVER_NAME_VARIABLE, err)) < 0) {
         return code;
     }
-    if (ca_file == NULL) {
-        return name == NULL ? 0
-                            : rf_error_set(err, -EINVAL,
-                                           "a server name needs TLS: set the CA file (" CA_VARIABLE
-                                           ") to a ca.pem, or to " SYSTEM_CAS);
+    if (ca_file == nullptr) {
+        return name == nullptr
+                   ? 0
+                   : rf_error_set(err, -EINVAL,
+                                  "a server name needs TLS: set the CA file (" CA_VARIABLE
+                                  ") to a ca.pem, or to " SYSTEM_CAS);
     }
     /* No public CA issues a certificate for the fixed name. */
     const bool is_system = strcmp(ca_file, SYSTEM_CAS) == 0;
     const char *default_name = is_system ? "" : RF_TLS_SERVER_NAME;
-    credentials->accepts_host = name == NULL;
-    code = set_server_name(credentials, name != NULL ? name : default_name, err);
+    credentials->accepts_host = name == nullptr;
+    code = set_server_name(credentials, name != nullptr ? name : default_name, err);
     if (code < 0) {
         return code;
     }
-    return is_system ? rf_tls_client_context_new((struct rf_slice){0}, &credentials->tls, err)
+    return is_system ? rf_tls_client_context_new((struct rf_slice){}, &credentials->tls, err)
                      : copy_path(ca_file, &credentials->ca_file, err);
 }
 
 static int set_token(struct rf_credentials *credentials, const char *file, const char *token,
                      struct rf_error *err)
 {
-    if (token == NULL) {
+    if (token == nullptr) {
         const int code = choose(&file, "token file", TOKEN_FILE_VARIABLE, err);
-        if (code < 0 || file == NULL) {
+        if (code < 0 || file == nullptr) {
             return code;
         }
         return copy_path(file, &credentials->token_file, err);
     }
-    if (file != NULL) {
+    if (file != nullptr) {
         return rf_error_set(err, -EINVAL, "options token and token_file: set only one");
     }
     const int code = rf_token_check(rf_slice_text(token), err);
@@ -239,8 +241,8 @@ static int set_token(struct rf_credentials *credentials, const char *file, const
 
 bool rf_credentials_have_token(const struct rf_credentials_options *options)
 {
-    return options->token != NULL || options->token_file != NULL ||
-           secure_getenv(TOKEN_FILE_VARIABLE) != NULL;
+    return options->token != nullptr || options->token_file != nullptr ||
+           secure_getenv(TOKEN_FILE_VARIABLE) != nullptr;
 }
 
 int rf_credentials_init(struct rf_credentials *credentials,

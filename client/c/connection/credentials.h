@@ -100,5 +100,5 @@ static inline bool rf_is_refusal(int code)
  * token. */
 static inline bool rf_credentials_allow_discovery(const struct rf_credentials *credentials)
 {
-    return credentials->tls != NULL || credentials->token[0] == '\0';
+    return credentials->tls != nullptr || credentials->token[0] == '\0';
 }

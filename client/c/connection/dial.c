@@ -53,7 +53,7 @@ static void end_attempt(struct rf_dial *dial, int index)
     int *fd = &dial->attempts[index].fd;
     if (*fd >= 0) {
         /* A forked child may share the socket, so close() alone would not end it. */
-        (void)epoll_ctl(dial->epoll_fd, EPOLL_CTL_DEL, *fd, NULL);
+        (void)epoll_ctl(dial->epoll_fd, EPOLL_CTL_DEL, *fd, nullptr);
         (void)shutdown(*fd, SHUT_RDWR); /* it may not be connected */
         (void)close(*fd);               /* nothing was sent */
         *fd = -1;

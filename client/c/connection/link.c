@@ -165,14 +165,14 @@ void rf_link_wake(const struct rf_link *link)
  */
 static void close_socket(struct rf_link *link)
 {
-    if (link->tls != NULL && link->fd >= 0) {
+    if (link->tls != nullptr && link->fd >= 0) {
         rf_tls_client_shutdown(link->tls);
     }
     rf_tls_client_free(link->tls);
-    link->tls = NULL;
+    link->tls = nullptr;
     if (link->fd >= 0) {
         (void)epoll_ctl(link->epoll_fd, EPOLL_CTL_DEL, link->fd,
-                        NULL);               /* it may not be registered */
+                        nullptr);            /* it may not be registered */
         (void)shutdown(link->fd, SHUT_RDWR); /* it may not be connected */
         (void)close(link->fd);
         link->fd = -1;
@@ -182,10 +182,10 @@ static void close_socket(struct rf_link *link)
 void rf_link_close(struct rf_link *link)
 {
     rf_dial_stop(&link->dial);
-    if (link->registry != NULL && link->dial.addresses_count > 0) {
+    if (link->registry != nullptr && link->dial.addresses_count > 0) {
         link->registry->first = *rf_dial_resume(&link->dial);
     }
-    link->registry = NULL;
+    link->registry = nullptr;
     close_socket(link);
     link->state = RF_LINK_CLOSED;
     link->is_readable = false;
@@ -198,7 +198,7 @@ int rf_link_start(struct rf_link *link, struct rf_registry *registry, uint64_t t
     RF_ASSERT(link->state == RF_LINK_CLOSED);
     RF_ASSERT(link->fd < 0);
     link->registry = registry;
-    link->dial = (struct rf_dial){0};
+    link->dial = (struct rf_dial){};
     link->name_poll_ns = rf_clock_ns();
     const uint64_t slow_ns =
         link->name_poll_ns + rf_earlier(RF_NAME_WAIT_MS * RF_MS, timeout_ns / 4);
@@ -229,11 +229,11 @@ static int begin_handshake(struct rf_link *link, uint64_t now_ns, struct rf_erro
     link->state = RF_LINK_HANDSHAKING;
     const bool is_only = link->is_only_registry && link->dial.addresses_count == 1;
     link->handshake_deadline_ns = is_only ? UINT64_MAX : now_ns + link->connect_timeout_ns;
-    if (credentials->tls != NULL) {
+    if (credentials->tls != nullptr) {
         const char *name = credentials->server_name;
         const char *host = link->registry->trusted_host;
         return rf_tls_client_new(credentials->tls, name[0] != '\0' ? name : host,
-                                 name[0] != '\0' && credentials->accepts_host ? host : NULL,
+                                 name[0] != '\0' && credentials->accepts_host ? host : nullptr,
                                  link->fd, &link->tls, err);
     }
     const struct rf_address peer = peer_of(link);
@@ -244,11 +244,11 @@ static int step_handshake(struct rf_link *link, uint64_t now_ns, struct rf_error
 {
     bool wants_to_send = false;
     const int code =
-        link->tls == NULL ? 1 : rf_tls_client_handshake(link->tls, &wants_to_send, err);
+        link->tls == nullptr ? 1 : rf_tls_client_handshake(link->tls, &wants_to_send, err);
     set_waiting_to_send(link, wants_to_send);
     if (code == 1) {
         link->state = RF_LINK_UP;
-        link->is_readable = link->tls != NULL && rf_tls_client_has_input(link->tls);
+        link->is_readable = link->tls != nullptr && rf_tls_client_has_input(link->tls);
     } else if (code == 0 && now_ns >= link->handshake_deadline_ns) {
         return rf_error_set(err, -ETIMEDOUT, "no TLS handshake in time");
     }
@@ -358,7 +358,7 @@ int rf_link_adopt(struct rf_link *link, int fd, struct rf_error *err)
 static ssize_t receive_some(struct rf_link *link, uint8_t *data, size_t size)
 {
     RF_ASSERT(link->state == RF_LINK_UP);
-    if (link->tls != NULL) {
+    if (link->tls != nullptr) {
         const ssize_t count = rf_tls_client_receive(link->tls, data, size);
         link->is_readable = count > 0 && rf_tls_client_has_input(link->tls);
         return count;
@@ -380,7 +380,7 @@ static ssize_t send_some(struct rf_link *link, const uint8_t *data, size_t size)
     if (link->is_waiting_to_send) {
         return 0;
     }
-    if (link->tls != NULL) {
+    if (link->tls != nullptr) {
         const ssize_t count = rf_tls_client_send(link->tls, data, size);
         set_waiting_to_send(link, count == 0);
         return count;
@@ -409,7 +409,7 @@ int rf_link_flush(struct rf_link *link, struct rf_session *session, struct rf_er
 {
     size_t size;
     const uint8_t *data;
-    while ((data = rf_session_output(session, &size)) != NULL) {
+    while ((data = rf_session_output(session, &size)) != nullptr) {
         const ssize_t sent = send_some(link, data, size);
         if (sent <= 0) {
             return sent == 0
@@ -425,5 +425,5 @@ bool rf_link_is_ready(const struct rf_link *link, const struct rf_session *sessi
 {
     size_t size;
     return link->is_readable ||
-           (rf_session_output(session, &size) != NULL && !link->is_waiting_to_send);
+           (rf_session_output(session, &size) != nullptr && !link->is_waiting_to_send);
 }

@@ -188,10 +188,10 @@ void rf_lock_drain(struct rf_lock *lock)
 int rf_lock_new(struct rf_lock **ret_lock, struct rf_error *err)
 {
     struct rf_lock *lock = calloc(1, sizeof(*lock));
-    if (lock == NULL) {
+    if (lock == nullptr) {
         return rf_error_set(err, -ENOMEM, "no memory for a client's thread");
     }
-    pthread_mutex_init(&lock->mutex, NULL);
+    pthread_mutex_init(&lock->mutex, nullptr);
     rf_cond_init(&lock->is_free);
     rf_cond_init(&lock->is_changed);
     *ret_lock = lock;
@@ -200,7 +200,7 @@ int rf_lock_new(struct rf_lock **ret_lock, struct rf_error *err)
 
 void rf_lock_free(struct rf_lock *lock)
 {
-    if (lock != NULL) {
+    if (lock != nullptr) {
         pthread_cond_destroy(&lock->is_changed);
         pthread_cond_destroy(&lock->is_free);
         pthread_mutex_destroy(&lock->mutex);

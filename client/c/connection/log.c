@@ -28,29 +28,29 @@ void rf_application_log_set(void (*log)(const char *line))
 
 bool rf_application_log_is_set(void)
 {
-    return atomic_load(&application_log) != NULL;
+    return atomic_load(&application_log) != nullptr;
 }
 
 static void *deliver(void *context)
 {
     struct line *line = context;
     struct line *previous = atomic_exchange(&last_line, line);
-    if (previous != NULL && previous->process == line->process) {
+    if (previous != nullptr && previous->process == line->process) {
         (void)rf_semaphore_wait(&previous->is_delivered, UINT64_MAX);
     }
     free(previous);
     void (*log)(const char *) = atomic_load(&application_log);
-    if (log != NULL) {
+    if (log != nullptr) {
         log(line->text);
     }
     (void)sem_post(&line->is_delivered);
-    return NULL;
+    return nullptr;
 }
 
 void rf_application_log(const char *format, ...)
 {
-    struct line *line = rf_application_log_is_set() ? malloc(sizeof(*line)) : NULL;
-    if (line == NULL) {
+    struct line *line = rf_application_log_is_set() ? malloc(sizeof(*line)) : nullptr;
+    if (line == nullptr) {
         return;
     }
     (void)sem_init(&line->is_delivered, 0, 0);

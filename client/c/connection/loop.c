@@ -20,14 +20,14 @@ static const uint64_t idle_ns = 1 * RF_MS; /* after this, check for EOF before s
 static void check(const struct regfast_client *client)
 {
     const enum rf_link_state state = client->link.state;
-    RF_ASSERT((client->registry == NULL) == (state == RF_LINK_CLOSED));
+    RF_ASSERT((client->registry == nullptr) == (state == RF_LINK_CLOSED));
     RF_ASSERT((client->up_ns == 0) == (state != RF_LINK_UP));
 }
 
 static void disconnect(struct regfast_client *client, int code, struct rf_error *err,
                        uint64_t now_ns)
 {
-    RF_ASSERT(client->registry != NULL);
+    RF_ASSERT(client->registry != nullptr);
     (void)rf_error_prefix(err, code, "%s", client->registry->text);
     if (client->up_ns != 0 && client->session.has_received) {
         client->registry->has_answered = true;
@@ -40,7 +40,7 @@ static void disconnect(struct regfast_client *client, int code, struct rf_error 
     client->registry->has_refused = false;
     rf_link_close(&client->link);
     rf_registries_failed(&client->registries, client->registry, client->up_ns, now_ns);
-    client->registry = NULL;
+    client->registry = nullptr;
     client->up_ns = 0;
     client->failure = *err;
     client->failure.code = code;
@@ -100,7 +100,7 @@ static void fail_connection(struct regfast_client *client, int code, struct rf_e
     registry->has_refused = is_refused;
     rf_client_watches_missed(client, now_ns);
     struct rf_call *next;
-    for (struct rf_call *call = rf_calls_first(&client->calls); call != NULL; call = next) {
+    for (struct rf_call *call = rf_calls_first(&client->calls); call != nullptr; call = next) {
         next = rf_calls_next(call);
         if (was_reached) {
             rf_call_lost(client, call, code, now_ns, err);
@@ -124,7 +124,7 @@ static void expire(struct regfast_client *client, uint64_t now_ns)
 {
     struct rf_error err;
     int code = 0;
-    if (client->registry == NULL) {
+    if (client->registry == nullptr) {
         return;
     }
     bool is_late = now_ns >= client->calls_deadline_ns && rf_calls_expire(client, now_ns);
@@ -172,11 +172,11 @@ static void begin_session(struct regfast_client *client, uint64_t now_ns)
     client->watches.is_incomplete = false;
     int code = rf_session_begin(&client->session, now_ns, &err);
     if (code == 0 && client->credentials.token[0] != '\0') {
-        code = rf_session_authenticate(&client->session, client->credentials.token, NULL, &err);
+        code = rf_session_authenticate(&client->session, client->credentials.token, nullptr, &err);
     }
     if (code == 0) {
         struct rf_call *next;
-        for (struct rf_call *call = rf_calls_first(&client->calls); call != NULL; call = next) {
+        for (struct rf_call *call = rf_calls_first(&client->calls); call != nullptr; call = next) {
             next = rf_calls_next(call);
             rf_call_send(client, call, now_ns);
         }
@@ -192,7 +192,7 @@ static void begin_session(struct regfast_client *client, uint64_t now_ns)
 
 static void begin_connecting(struct regfast_client *client, uint64_t now_ns)
 {
-    RF_ASSERT(client->registry == NULL && client->up_ns == 0);
+    RF_ASSERT(client->registry == nullptr && client->up_ns == 0);
     struct rf_error err;
     client->registry = rf_registries_next(&client->registries);
     client->connect_deadline_ns = now_ns + client->call_timeout_ns;
@@ -215,7 +215,7 @@ static void connect_registry(struct regfast_client *client)
     struct rf_error err;
     while (client->up_ns == 0) {
         uint64_t now_ns = rf_clock_ns();
-        if (client->registry == NULL) {
+        if (client->registry == nullptr) {
             if (wanted_ns(client) > now_ns) {
                 return;
             }
@@ -236,7 +236,7 @@ static void connect_registry(struct regfast_client *client)
 void rf_client_reset_link(struct regfast_client *client)
 {
     RF_ASSERT(client->link.state == RF_LINK_CLOSED);
-    client->registry = NULL;
+    client->registry = nullptr;
     client->up_ns = 0;
     rf_client_watches_lost(client);
     RF_LIST_EACH(call, &client->calls.list, struct rf_call, link) {
@@ -391,7 +391,7 @@ static void take_events(struct regfast_client *client)
             rf_registries_discover(&client->registries, client->registry,
                                    rf_slice(event.payload, event.header.payload_size),
                                    event.header.status == RF_WIRE_OK);
-            client->stays_connected = client->lock != NULL;
+            client->stays_connected = client->lock != nullptr;
             break;
         case RF_SESSION_UPDATE:
         case RF_SESSION_HEARTBEAT:
@@ -424,7 +424,7 @@ void rf_client_receive(struct regfast_client *client)
     if (client->watches.publish_ns != 0 && rf_client_watches_publish(client, &err) < 0) {
         fail_connection(client, -ECONNRESET, &err);
     }
-    if (client->is_changed && client->lock != NULL) {
+    if (client->is_changed && client->lock != nullptr) {
         client->is_changed = false;
         rf_lock_notify_change(client->lock);
     }
@@ -435,7 +435,7 @@ void rf_client_receive(struct regfast_client *client)
 /* Whether a deadline has passed. The reply may have arrived unread, so the caller reads first. */
 static bool is_overdue(const struct regfast_client *client, uint64_t now_ns)
 {
-    return client->registry != NULL &&
+    return client->registry != nullptr &&
            ((client->calls.count > 0 && now_ns >= client->calls_deadline_ns) ||
             now_ns >= (client->up_ns != 0 ? rf_session_deadline_ns(&client->session)
                                           : client->connect_deadline_ns));
@@ -468,7 +468,7 @@ void rf_client_process(struct regfast_client *client)
 
 static uint64_t connection_next_ns(const struct regfast_client *client)
 {
-    if (client->registry == NULL) {
+    if (client->registry == nullptr) {
         return wanted_ns(client);
     }
     if (client->up_ns != 0 &&

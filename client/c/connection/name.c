@@ -10,13 +10,13 @@
 void rf_name_end_lookup(struct rf_name *name)
 {
     rf_lookup_free(name->lookup);
-    name->lookup = NULL;
+    name->lookup = nullptr;
 }
 
 /* The source address toward the first address that has a route, or an empty address. */
 static struct rf_address preferred_source(const struct rf_name *name)
 {
-    struct rf_address source = {0};
+    struct rf_address source = {};
     for (int i = 0; i < name->addresses_count && source.ip_size == 0; i++) {
         source = rf_source_toward(&name->addresses[i]);
     }
@@ -58,7 +58,7 @@ void rf_name_shuffle(struct rf_name *name)
 /* Returns as rf_lookup_take, or 0 without a lookup. */
 static int take_answer(struct rf_name *name, struct rf_error *err)
 {
-    if (name->lookup == NULL) {
+    if (name->lookup == nullptr) {
         return 0;
     }
     const int count = rf_lookup_take(name->lookup, name->addresses, err);
@@ -75,11 +75,11 @@ static int take_answer(struct rf_name *name, struct rf_error *err)
 int rf_name_refresh(struct rf_name *name, const struct rf_host_port *host_port, int event_fd,
                     uint64_t slow_ns, struct rf_error *err)
 {
-    (void)take_answer(name, NULL); /* it may have arrived long ago, so it saves no lookup */
+    (void)take_answer(name, nullptr); /* it may have arrived long ago, so it saves no lookup */
     if (name->process != rf_process_id()) {
         rf_name_end_lookup(name); /* a forked child lacks its thread */
     }
-    if (name->is_fixed || name->lookup != NULL) {
+    if (name->is_fixed || name->lookup != nullptr) {
         return 0;
     }
     name->process = rf_process_id();

@@ -36,14 +36,14 @@ static struct rf_denial *new_denial(struct regfast_client *client, const struct 
                                     uint64_t now_ns)
 {
     char group[RF_NAME_SIZE_MAX + 1];
-    struct rf_denial *unused = NULL;
+    struct rf_denial *unused = nullptr;
     (void)group_of(call, group);
     for (size_t i = 0; i < RF_DENIALS_MAX; i++) {
         struct rf_denial *denial = &client->denials[i];
         if (denial->until_ns <= now_ns) {
             unused = denial;
         } else if (strcmp(denial->group, group) == 0) {
-            return NULL;
+            return nullptr;
         }
     }
     return unused;
@@ -53,7 +53,7 @@ static void remember_denial(struct regfast_client *client, const struct rf_call 
                             uint64_t now_ns)
 {
     struct rf_denial *denial = new_denial(client, call, now_ns);
-    if (denial != NULL) {
+    if (denial != nullptr) {
         denial->until_ns = now_ns + RF_REGISTRY_BACKOFF_MS_MAX * RF_MS;
         (void)group_of(call, denial->group);
     }
@@ -69,7 +69,7 @@ bool rf_call_may_try_others(struct regfast_client *client, const struct rf_call 
 {
     const size_t max =
         call->refusal_misses_max > 0 ? call->refusal_misses_max : rf_client_round_size(client);
-    return call->misses + 1 < max && new_denial(client, call, now_ns) != NULL;
+    return call->misses + 1 < max && new_denial(client, call, now_ns) != nullptr;
 }
 
 /* ---- completion ---- */
@@ -98,7 +98,7 @@ void rf_call_finish(struct regfast_client *client, struct rf_call *call, int cod
     } else if (call->refusal_misses_max > 0 && is_unanswered) {
         call->code = call->err.code;
     } else if (code < 0) {
-        RF_ASSERT(err != NULL);
+        RF_ASSERT(err != nullptr);
         call->err = *err;
         call->err.code = code;
     }
@@ -108,7 +108,7 @@ void rf_call_finish(struct regfast_client *client, struct rf_call *call, int cod
         remember_denial(client, call, rf_clock_ns());
     }
     call->is_done = true;
-    if (call->waiter != NULL) {
+    if (call->waiter != nullptr) {
         rf_calls_append(&client->to_wake, call);
     } else if (call->is_submitted) {
         rf_calls_append(&client->done, call);
@@ -169,7 +169,7 @@ void rf_call_missed(struct regfast_client *client, struct rf_call *call, int cod
 void rf_client_end_calls(struct regfast_client *client, const struct rf_error *err)
 {
     struct rf_call *call;
-    while ((call = rf_calls_first(&client->calls)) != NULL) {
+    while ((call = rf_calls_first(&client->calls)) != nullptr) {
         if (call->is_sent) {
             rf_session_cancel(&client->session, call);
         }
@@ -223,7 +223,7 @@ static struct rf_call *find_expired(struct regfast_client *client, uint64_t now_
         attempt_deadline_ns = rf_earlier(attempt_deadline_ns, call->attempt_deadline_ns);
     }
     client->calls_deadline_ns = attempt_deadline_ns;
-    return NULL;
+    return nullptr;
 }
 
 /*
@@ -234,7 +234,7 @@ static struct rf_call *find_expired(struct regfast_client *client, uint64_t now_
 bool rf_calls_expire(struct regfast_client *client, uint64_t now_ns)
 {
     struct rf_call *late = find_expired(client, now_ns);
-    while (client->up_ns != 0 && client->calls.count > 1 && late != NULL && late->attempts > 0 &&
+    while (client->up_ns != 0 && client->calls.count > 1 && late != nullptr && late->attempts > 0 &&
            now_ns >= late->deadline_ns) {
         struct rf_error err;
         (void)rf_error_set(&err, -ETIMEDOUT, "%s: no reply in time", client->registry->text);
@@ -242,5 +242,5 @@ bool rf_calls_expire(struct regfast_client *client, uint64_t now_ns)
         rf_call_finish(client, late, -ETIMEDOUT, &err);
         late = find_expired(client, now_ns);
     }
-    return late != NULL;
+    return late != nullptr;
 }

@@ -5,8 +5,8 @@
 
 void rf_call_queue_init(struct rf_call_queue *queue)
 {
-    *queue = (struct rf_call_queue){0};
-    pthread_mutex_init(&queue->mutex, NULL);
+    *queue = (struct rf_call_queue){};
+    pthread_mutex_init(&queue->mutex, nullptr);
 }
 
 void rf_call_queue_fini(struct rf_call_queue *queue)
@@ -31,14 +31,14 @@ bool rf_call_queue_cancel(struct rf_call_queue *queue, struct rf_call *call)
 {
     pthread_mutex_lock(&queue->mutex);
     const struct rf_call *found = rf_calls_first(&queue->calls);
-    while (found != NULL && found != call) {
+    while (found != nullptr && found != call) {
         found = rf_calls_next(found);
     }
-    if (found != NULL) {
+    if (found != nullptr) {
         rf_calls_remove(&queue->calls, call);
     }
     pthread_mutex_unlock(&queue->mutex);
-    return found != NULL;
+    return found != nullptr;
 }
 
 struct rf_calls rf_call_queue_take(struct rf_call_queue *queue)

@@ -63,7 +63,7 @@ int rf_registries_init(struct rf_registries *registries, const char *text, bool 
     for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
         registries->entries[i] = free_entry;
     }
-    if (text == NULL || text[0] == '\0') {
+    if (text == nullptr || text[0] == '\0') {
         return rf_error_set(err, -EINVAL, "no registry given: expected HOST:PORT,...");
     }
     struct rf_entries entries = rf_entries(text);
@@ -96,11 +96,11 @@ void rf_registries_fini(struct rf_registries *registries)
 static bool take_listed(struct rf_slice *list, struct rf_registry *ret_entry)
 {
     const uint8_t *end;
-    while (list->size > 0 && (end = memchr(list->data, '\n', list->size)) != NULL) {
+    while (list->size > 0 && (end = memchr(list->data, '\n', list->size)) != nullptr) {
         const char *line = (const char *)list->data;
         const size_t size = (size_t)(end - list->data);
         *list = rf_slice_after(*list, size + 1);
-        if (size < RF_REGISTRY_TEXT_SIZE && entry_init(ret_entry, line, size, NULL) == 0 &&
+        if (size < RF_REGISTRY_TEXT_SIZE && entry_init(ret_entry, line, size, nullptr) == 0 &&
             !rf_host_is_any(ret_entry->host_port.host)) {
             return true;
         }

@@ -47,7 +47,7 @@ static int reserve_out(struct rf_session *session, size_t size, struct rf_error 
         capacity *= 2;
     }
     uint8_t *out = realloc(session->out, capacity);
-    if (out == NULL) {
+    if (out == nullptr) {
         return rf_error_set(err, -ENOMEM, "no memory for a request of %zu bytes", size);
     }
     session->out = out;
@@ -63,7 +63,7 @@ static int reserve_expected(struct rf_session *session, struct rf_error *err)
     }
     size_t larger = capacity == 0 ? EXPECTED_CAPACITY_FIRST : 2 * capacity;
     struct rf_session_expected *expected = malloc(larger * sizeof(expected[0]));
-    if (expected == NULL) {
+    if (expected == nullptr) {
         return rf_error_set(err, -ENOMEM, "no memory for a request");
     }
     for (size_t i = 0; i < session->expected_count; i++) {
@@ -96,9 +96,9 @@ int rf_session_begin(struct rf_session *session, uint64_t now_ns, struct rf_erro
     session->received_ns = now_ns;
     session->has_received = false;
     session->has_answer = false;
-    if (session->in == NULL) {
+    if (session->in == nullptr) {
         session->in = malloc(IN_CAPACITY_FIRST);
-        if (session->in == NULL) {
+        if (session->in == nullptr) {
             return rf_error_set(err, -ENOMEM, "no memory for replies");
         }
         session->in_capacity = IN_CAPACITY_FIRST;
@@ -114,7 +114,7 @@ int rf_session_begin(struct rf_session *session, uint64_t now_ns, struct rf_erro
 int rf_session_request(struct rf_session *session, const uint8_t *frame, size_t frame_size,
                        void *token, struct rf_error *err)
 {
-    RF_ASSERT(frame_size >= RF_WIRE_HEADER_SIZE && token != NULL);
+    RF_ASSERT(frame_size >= RF_WIRE_HEADER_SIZE && token != nullptr);
     int code = reserve_out(session, frame_size, err);
     if (code == 0) {
         code = reserve_expected(session, err);
@@ -142,7 +142,7 @@ int rf_session_authenticate(struct rf_session *session, const char *bearer_token
     uint8_t frame[RF_WIRE_HEADER_SIZE + RF_TOKEN_SIZE_MAX];
     const size_t size = rf_wire_frame_encode(frame, sizeof(frame), RF_WIRE_AUTH, RF_WIRE_OK, 0,
                                              rf_slice_text(bearer_token));
-    return rf_session_request(session, frame, size, token != NULL ? token : session, err);
+    return rf_session_request(session, frame, size, token != nullptr ? token : session, err);
 }
 
 int rf_session_lease(struct rf_session *session, const struct rf_lease_request *request,
@@ -175,7 +175,7 @@ void rf_session_cancel(struct rf_session *session, const void *token)
     for (size_t i = 0; i < session->expected_count; i++) {
         size_t at = (session->expected_first + i) & (session->expected_capacity - 1);
         if (session->expected[at].token == token) {
-            session->expected[at].token = NULL;
+            session->expected[at].token = nullptr;
             return;
         }
     }
@@ -198,7 +198,7 @@ static int send_heartbeat(struct rf_session *session, uint64_t now_ns, struct rf
 int rf_session_watch(struct rf_session *session, uint64_t now_ns,
                      const struct rf_wire_watch_request *request, void *token, struct rf_error *err)
 {
-    RF_ASSERT(token != NULL);
+    RF_ASSERT(token != nullptr);
     RF_ASSERT(session->watches_count <= session->watches_begun);
     uint32_t id = 0;
     while (id < session->watches_begun && session->watches[id] != token) {
@@ -233,7 +233,7 @@ void rf_session_unwatch(struct rf_session *session, const void *token)
     for (uint32_t i = 0; i < session->watches_begun; i++) {
         if (session->watches[i] == token) {
             RF_ASSERT(session->watches_count > 0);
-            session->watches[i] = NULL;
+            session->watches[i] = nullptr;
             session->watches_count--;
             return;
         }
@@ -243,7 +243,7 @@ void rf_session_unwatch(struct rf_session *session, const void *token)
 const uint8_t *rf_session_output(const struct rf_session *session, size_t *ret_size)
 {
     *ret_size = session->out_size - session->out_sent;
-    return *ret_size > 0 ? session->out + session->out_sent : NULL;
+    return *ret_size > 0 ? session->out + session->out_sent : nullptr;
 }
 
 void rf_session_sent(struct rf_session *session, size_t size)
@@ -257,7 +257,7 @@ void rf_session_sent(struct rf_session *session, size_t size)
     session->out_size = 0;
     if (session->out_capacity > OUT_CAPACITY_KEPT) {
         free(session->out);
-        session->out = NULL;
+        session->out = nullptr;
         session->out_capacity = 0;
     }
 }
@@ -368,7 +368,7 @@ static int reserve_in(struct rf_session *session, size_t frame_size, struct rf_e
         return 0;
     }
     uint8_t *in = realloc(session->in, frame_size);
-    if (in == NULL) {
+    if (in == nullptr) {
         return rf_error_set(err, -ENOMEM, "no memory for a reply of %zu bytes", frame_size);
     }
     session->in = in;
@@ -412,7 +412,7 @@ static int take_heartbeat(struct rf_session *session, struct rf_session_event *e
                           struct rf_error *err)
 {
     note_answer(session);
-    event->token = NULL;
+    event->token = nullptr;
     event->type = RF_SESSION_HEARTBEAT;
     return rf_wire_is_answer(event->header.status)
                ? 1
@@ -428,7 +428,7 @@ static bool take_update(struct rf_session *session, struct rf_session_event *eve
     }
     event->type = RF_SESSION_UPDATE;
     event->token = session->watches[event->header.request_id];
-    return event->token != NULL;
+    return event->token != nullptr;
 }
 
 /* When no reply is due, only a revocation may follow. Errors: RF_EMALFORMED. */
@@ -495,7 +495,7 @@ int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_sessi
         if (is_own_auth && !rf_wire_is_answer(event.header.status)) {
             return rf_session_read_error(&event.header, event.payload, err);
         }
-        if (event.token == NULL || is_own_auth) {
+        if (event.token == nullptr || is_own_auth) {
             continue;
         }
         if (event.token == session) {

@@ -40,7 +40,7 @@ static int report_cleanup(struct rf_error *err)
 static int add_certificates(X509_STORE *store, struct rf_slice pem, struct rf_error *err)
 {
     rf_certificates *list = rf_pem_certificates(pem, err);
-    int code = list != NULL ? 0 : -EINVAL;
+    int code = list != nullptr ? 0 : -EINVAL;
     for (int i = 0; code == 0 && i < sk_X509_num(list); i++) {
         if (X509_STORE_add_cert(store, sk_X509_value(list, i)) != 1) {
             code = rf_error_set(err, -ENOMEM, "no memory for a certificate");
@@ -58,12 +58,12 @@ int rf_tls_client_context_new(struct rf_slice pem, SSL_CTX **ret_context, struct
     }
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
     int code = 0;
-    if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
+    if (context == nullptr || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
         !rf_tls_set_groups(context) ||
-        (pem.data == NULL && SSL_CTX_set_default_verify_paths(context) != 1)) {
+        (pem.data == nullptr && SSL_CTX_set_default_verify_paths(context) != 1)) {
         code = rf_error_set(err, -ENOMEM, "OpenSSL cannot set up TLS 1.3 with the groups %s",
                             RF_TLS_GROUPS);
-    } else if (pem.data != NULL) {
+    } else if (pem.data != nullptr) {
         code = add_certificates(SSL_CTX_get_cert_store(context), pem, err);
     }
     ERR_clear_error();
@@ -71,7 +71,7 @@ int rf_tls_client_context_new(struct rf_slice pem, SSL_CTX **ret_context, struct
         SSL_CTX_free(context);
         return code;
     }
-    SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nullptr);
     /* An intermediate CA in the file is trusted without its root. */
     (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
     SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
@@ -82,7 +82,7 @@ int rf_tls_client_context_new(struct rf_slice pem, SSL_CTX **ret_context, struct
 
 SSL_CTX *rf_tls_client_context_retain(SSL_CTX *context)
 {
-    if (context != NULL) {
+    if (context != nullptr) {
         (void)SSL_CTX_up_ref(context); /* an atomic increment, which needs no global state */
     }
     return context;
@@ -90,7 +90,7 @@ SSL_CTX *rf_tls_client_context_retain(SSL_CTX *context)
 
 void rf_tls_client_context_free(SSL_CTX *context)
 {
-    if (context == NULL) {
+    if (context == nullptr) {
         return;
     }
     RF_HOLD_OPENSSL(has_openssl);
@@ -138,19 +138,19 @@ static long socket_control(BIO *bio, int command, long number, void *pointer)
 static bool attach_socket(struct rf_tls_client *tls)
 {
     tls->method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "regfast socket");
-    if (tls->method == NULL) {
+    if (tls->method == nullptr) {
         return false;
     }
     (void)BIO_meth_set_write(tls->method, socket_write); /* these three cannot fail */
     (void)BIO_meth_set_read(tls->method, socket_read);
     (void)BIO_meth_set_ctrl(tls->method, socket_control);
     BIO *bio = BIO_new(tls->method);
-    if (bio != NULL) {
+    if (bio != nullptr) {
         BIO_set_data(bio, tls);
         BIO_set_init(bio, 1);
         SSL_set_bio(tls->ssl, bio, bio);
     }
-    return bio != NULL;
+    return bio != nullptr;
 }
 
 /* ---- a connection ---- */
@@ -161,13 +161,13 @@ static bool has_name(X509 *certificate, const char *name)
     if (rf_host_is_ip(name)) {
         return X509_check_ip_asc(certificate, name, 0) == 1;
     }
-    return name[0] != '.' && X509_check_host(certificate, name, 0, NAME_FLAGS, NULL) == 1;
+    return name[0] != '.' && X509_check_host(certificate, name, 0, NAME_FLAGS, nullptr) == 1;
 }
 
 bool rf_tls_client_has_name(const struct rf_tls_client *tls, const char *name)
 {
     X509 *certificate = SSL_get0_peer_certificate(tls->ssl);
-    return certificate != NULL && has_name(certificate, name);
+    return certificate != nullptr && has_name(certificate, name);
 }
 
 /* Given a host name and an IP address, OpenSSL itself would require both. */
@@ -176,7 +176,7 @@ static int accept_other_name(int is_valid, X509_STORE_CTX *store)
     const SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
     const struct rf_tls_client *tls = BIO_get_data(SSL_get_rbio(ssl));
     if (X509_STORE_CTX_get_error(store) == X509_V_ERR_HOSTNAME_MISMATCH &&
-        tls->other_name != NULL && has_name(X509_STORE_CTX_get0_cert(store), tls->other_name)) {
+        tls->other_name != nullptr && has_name(X509_STORE_CTX_get0_cert(store), tls->other_name)) {
         X509_STORE_CTX_set_error(store, X509_V_OK);
         return 1;
     }
@@ -203,14 +203,14 @@ int rf_tls_client_new(SSL_CTX *context, const char *name, const char *other_name
     }
     RF_ASSERT(name[0] != '\0'); /* OpenSSL would accept any name */
     struct rf_tls_client *tls = calloc(1, sizeof(*tls) + strlen(name) + 1);
-    if (tls != NULL) {
+    if (tls != nullptr) {
         strcpy(tls->name, name);
         tls->other_name = other_name;
         tls->fd = fd;
         tls->first_byte = -1;
         tls->ssl = SSL_new(context);
     }
-    if (tls == NULL || tls->ssl == NULL || !attach_socket(tls) || !expect_name(tls)) {
+    if (tls == nullptr || tls->ssl == nullptr || !attach_socket(tls) || !expect_name(tls)) {
         rf_tls_client_free(tls);
         ERR_clear_error();
         return rf_error_set(err, -ENOMEM, "no memory for a TLS connection");
@@ -230,7 +230,7 @@ void rf_tls_client_shutdown(struct rf_tls_client *tls)
 
 void rf_tls_client_free(struct rf_tls_client *tls)
 {
-    if (tls == NULL) {
+    if (tls == nullptr) {
         return;
     }
     RF_HOLD_OPENSSL(has_openssl);
@@ -257,8 +257,8 @@ static int explain_certificate(const struct rf_tls_client *tls, long result, str
         return rf_error_set(err, RF_ETLS,
                             "the registry's " RF_TLS_WRONG_NAME
                             " %s%s%s; set the server name (REGFAST_SERVER_NAME) to one that it has",
-                            RF_QUOTED(tls->name), tls->other_name != NULL ? " or " : "",
-                            tls->other_name != NULL ? RF_QUOTED(tls->other_name) : "");
+                            RF_QUOTED(tls->name), tls->other_name != nullptr ? " or " : "",
+                            tls->other_name != nullptr ? RF_QUOTED(tls->other_name) : "");
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
@@ -299,7 +299,7 @@ static int explain_handshake(const struct rf_tls_client *tls, struct rf_error *e
     return rf_error_set(err, RF_ETLS,
                         "the TLS handshake failed: %s; the registry needs a certificate, TLS 1.3 "
                         "and one of the groups " RF_TLS_GROUPS,
-                        reason != NULL ? reason : "unknown error");
+                        reason != nullptr ? reason : "unknown error");
 }
 
 int rf_tls_client_handshake(struct rf_tls_client *tls, bool *ret_wants_to_send,

@@ -65,7 +65,8 @@ static int flush_and_pause(struct regfast_watch *watch, uint64_t now_ns, struct 
     const int code = flush(watch, now_ns, err);
     const uint64_t cost_ns = rf_clock_thread_ns() - before_ns;
     uint64_t count = 1;
-    for (struct regfast_watch *other = first(watch->client); other != NULL; other = next(other)) {
+    for (struct regfast_watch *other = first(watch->client); other != nullptr;
+         other = next(other)) {
         count += other->ready_ns > now_ns;
     }
     watch->ready_ns = rf_pace_ns(watch->ready_ns, rf_clock_ns(), count * cost_ns);
@@ -80,7 +81,7 @@ int rf_client_watches_publish(struct regfast_client *client, struct rf_error *er
     }
     uint64_t next_ns = UINT64_MAX;
     int code = 0;
-    for (struct regfast_watch *watch = first(client); watch != NULL && code == 0;
+    for (struct regfast_watch *watch = first(client); watch != nullptr && code == 0;
          watch = next(watch)) {
         if (watch->is_deferred && watch->ready_ns <= now_ns) {
             code = flush_and_pause(watch, now_ns, err);
@@ -127,7 +128,7 @@ static void miss(struct regfast_watch *watch, const struct rf_error *why, uint64
     renew(watch);
     if (!watch->is_refused) {
         watch->is_refused = watch->is_refusal_new = true;
-        if (client->lock != NULL) {
+        if (client->lock != nullptr) {
             rf_lock_notify_change(client->lock);
         }
     }
@@ -135,7 +136,7 @@ static void miss(struct regfast_watch *watch, const struct rf_error *why, uint64
 
 void rf_client_watches_missed(struct regfast_client *client, uint64_t now_ns)
 {
-    for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
+    for (struct regfast_watch *watch = first(client); watch != nullptr; watch = next(watch)) {
         miss(watch, &client->failure, now_ns);
     }
 }
@@ -147,7 +148,7 @@ static int on_denied(struct regfast_watch *watch, uint64_t now_ns, struct rf_err
     if (rf_credentials_has_new_token(&client->credentials)) {
         return RF_EUNAVAILABLE;
     }
-    (void)flush(watch, now_ns, NULL); /* the next request repeats it */
+    (void)flush(watch, now_ns, nullptr); /* the next request repeats it */
     rf_replica_disconnected(watch->replica);
     watch->is_denied = true;
     if (watch->is_refused && now_ns - watch->round_ns >= RF_REGISTRY_AVOID_MS * RF_MS) {
@@ -190,7 +191,7 @@ static int begin(struct regfast_watch *watch, uint64_t now_ns, struct rf_error *
 int rf_client_watches_begin(struct regfast_client *client, uint64_t now_ns, struct rf_error *err)
 {
     int code = 0;
-    for (struct regfast_watch *watch = first(client); watch != NULL && code == 0;
+    for (struct regfast_watch *watch = first(client); watch != nullptr && code == 0;
          watch = next(watch)) {
         code = begin(watch, now_ns, err);
     }
@@ -201,9 +202,9 @@ void rf_client_watches_lost(struct regfast_client *client)
 {
     RF_ASSERT(client->up_ns == 0);
     client->watches.publish_ns = 0;
-    for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
+    for (struct regfast_watch *watch = first(client); watch != nullptr; watch = next(watch)) {
         if (watch->is_begun) {
-            (void)flush(watch, rf_clock_ns(), NULL); /* the next connection repeats it */
+            (void)flush(watch, rf_clock_ns(), nullptr); /* the next connection repeats it */
             rf_replica_disconnected(watch->replica);
             watch->is_begun = false;
         }
@@ -315,7 +316,7 @@ static int on_heartbeat(struct regfast_client *client, uint64_t now_ns, struct r
 {
     enum rf_cluster_state worst = RF_CLUSTER_CURRENT;
     bool has_waited = false;
-    for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
+    for (struct regfast_watch *watch = first(client); watch != nullptr; watch = next(watch)) {
         worst = watch->state > worst ? watch->state : worst;
         rf_replica_heartbeat(watch->replica, now_ns);
         schedule_build(watch, now_ns);
@@ -341,7 +342,7 @@ void rf_client_watches_tidy(struct regfast_client *client, uint64_t now_ns)
     if (client->watches.tidy_ns == 0 || now_ns < client->watches.tidy_ns) {
         return;
     }
-    for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
+    for (struct regfast_watch *watch = first(client); watch != nullptr; watch = next(watch)) {
         rf_replica_tidy(watch->replica, now_ns);
         schedule_build(watch, now_ns);
     }
@@ -355,10 +356,10 @@ void rf_client_watches_build(struct regfast_client *client, uint64_t now_ns)
         return;
     }
     struct regfast_watch *watch = first(client);
-    while (watch != NULL && !rf_replica_is_building(watch->replica)) {
+    while (watch != nullptr && !rf_replica_is_building(watch->replica)) {
         watch = next(watch);
     }
-    if (watch == NULL) {
+    if (watch == nullptr) {
         client->watches.build_ns = 0;
         return;
     }
@@ -399,14 +400,14 @@ int rf_client_watch_new(struct regfast_client *client, const char *group,
                             REGFAST_WATCHES_MAX);
     }
     struct regfast_watch *watch = calloc(1, sizeof(*watch));
-    if (watch == NULL) {
+    if (watch == nullptr) {
         return rf_error_set(err, -ENOMEM, "no memory for a watch");
     }
     int code = rf_replica_new(group, &watch->replica, err);
     if (code == 0) {
         rf_replica_set_size_max(watch->replica, client->max_copy_memory);
     }
-    if (code == 0 && inherited != NULL) {
+    if (code == 0 && inherited != nullptr) {
         code = rf_replica_copy_inherited(watch->replica, inherited->replica, err);
     }
     if (code < 0) {
@@ -435,10 +436,10 @@ int rf_watch_check_background(const struct regfast_watch *watch, const char *opt
         return rf_error_set(err, REGFAST_EFORKED,
                             "%s belongs to the parent process: create another one", option);
     }
-    if (watch->client->lock == NULL) {
+    if (watch->client->lock == nullptr) {
         return rf_error_set(err, -EINVAL, "%s: open its client with the option background", option);
     }
-    if (group != NULL && strcmp(watch->group, group) != 0) {
+    if (group != nullptr && strcmp(watch->group, group) != 0) {
         return rf_error_set(err, -EINVAL, "%s follows the group %s, expected %s", option,
                             RF_QUOTED(watch->group), RF_QUOTED(group));
     }
@@ -465,9 +466,9 @@ void rf_client_watch_free(struct regfast_watch *watch)
 void rf_client_watches_free(struct regfast_client *client)
 {
     struct regfast_watch *watch;
-    while ((watch = first(client)) != NULL) {
+    while ((watch = first(client)) != nullptr) {
         rf_list_remove(&client->watches.list, &watch->link);
         rf_client_watch_free(watch);
     }
-    client->watches = (struct rf_client_watches){0};
+    client->watches = (struct rf_client_watches){};
 }

@@ -17,7 +17,7 @@ enum {
 void rf_largest_key_init(struct rf_largest_key *largest)
 {
     *largest = (struct rf_largest_key){.stride = 1};
-    (void)pthread_mutex_init(&largest->mutex, NULL); /* cannot fail without attributes */
+    (void)pthread_mutex_init(&largest->mutex, nullptr); /* cannot fail without attributes */
 }
 
 void rf_largest_key_fini(struct rf_largest_key *largest)

@@ -69,7 +69,7 @@ static void run_round(struct rf_reporter *reporter, struct rounds *rounds, doubl
 {
     struct rf_round round = {.sample = &rounds->sample, .minutes = minutes};
     rf_meter_take(&rounds->meter, &rounds->sample);
-    if (reporter->watch != NULL) {
+    if (reporter->watch != nullptr) {
         const bool is_joined = rf_runner_lock(reporter->runner)->lease == RF_OWN_LEASE_JOINED;
         rf_runner_unlock(reporter->runner);
         round.is_current = is_joined && has_current_copy(reporter);
@@ -79,7 +79,7 @@ static void run_round(struct rf_reporter *reporter, struct rounds *rounds, doubl
     if (rf_rebalancer_run(&rounds->rebalancer, &round)) {
         rf_meter_set_arcs(&rounds->meter, rounds->rebalancer.arcs);
     }
-    if (reporter->watch != NULL) {
+    if (reporter->watch != nullptr) {
         rf_hazard_leave(reporter->record);
     }
 }
@@ -96,7 +96,7 @@ static void publish(struct rf_reporter *reporter, const struct rf_rebalancer *re
     strcpy(report->move, rebalancer->move);
     if (rebalancer->is_off) {
         strcpy(report->state, "off");
-    } else if (reporter->watch != NULL) {
+    } else if (reporter->watch != nullptr) {
         strcpy(report->state, rebalancer->is_held ? "hold" : "active");
     }
     rf_runner_step(reporter->runner);
@@ -129,19 +129,19 @@ static void *run(void *context)
         start_ns = now_ns;
         publish(reporter, &rounds->rebalancer, minutes);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The caller holds the mutex. Errors: -EAGAIN, -ENOMEM. */
 static int start_thread(struct rf_reporter *reporter)
 {
     struct rounds *rounds = malloc(sizeof(*rounds));
-    if (rounds == NULL) {
+    if (rounds == nullptr) {
         return -ENOMEM;
     }
     rf_meter_init(&rounds->meter, reporter->id);
     rf_rebalancer_init(&rounds->rebalancer, reporter->id,
-                       reporter->inherited[0] != '\0' ? reporter->inherited : NULL,
+                       reporter->inherited[0] != '\0' ? reporter->inherited : nullptr,
                        reporter->hold_rounds, rf_random_seed());
     const int code = rf_thread_start(&rounds->thread, run, reporter);
     if (code < 0) {
@@ -163,7 +163,7 @@ static int start_on_demand(struct rf_reporter *reporter)
     (void)pthread_mutex_lock(&reporter->mutex);
     if (!reporter->is_running) {
         code = -ESHUTDOWN;
-    } else if (atomic_load(&reporter->rounds) == NULL) {
+    } else if (atomic_load(&reporter->rounds) == nullptr) {
         code = start_thread(reporter);
     }
     (void)pthread_mutex_unlock(&reporter->mutex);
@@ -173,7 +173,7 @@ static int start_on_demand(struct rf_reporter *reporter)
 int rf_reporter_served(struct rf_reporter *reporter, const void *key, size_t key_size,
                        uint32_t cost)
 {
-    if (RF_UNLIKELY(atomic_load(&reporter->rounds) == NULL)) {
+    if (RF_UNLIKELY(atomic_load(&reporter->rounds) == nullptr)) {
         const int code = start_on_demand(reporter);
         if (code < 0) {
             return code;
@@ -202,7 +202,7 @@ int rf_reporter_largest_key(struct rf_reporter *reporter, char *ret_key, size_t 
 
 static int check_rebalancing(const struct regfast_register_options *options, struct rf_error *err)
 {
-    if (options->placement != NULL && strcmp(options->placement, "v2") != 0) {
+    if (options->placement != nullptr && strcmp(options->placement, "v2") != 0) {
         return rf_error_set(err, -EINVAL, "placement %s: rebalancing needs v2",
                             RF_QUOTED(options->placement));
     }
@@ -218,7 +218,7 @@ static int check_rebalancing(const struct regfast_register_options *options, str
 static int check_options(const struct regfast_register_options *options, struct rf_error *err)
 {
     const uint32_t interval_ms = options->load_interval_ms;
-    if (options->lease == NULL && (options->rebalance_watch != NULL || interval_ms != 0)) {
+    if (options->lease == nullptr && (options->rebalance_watch != nullptr || interval_ms != 0)) {
         return rf_error_set(err, -EINVAL,
                             "a member that gossips cannot report its load or rebalance; register "
                             "by lease");
@@ -227,7 +227,7 @@ static int check_options(const struct regfast_register_options *options, struct 
         return rf_error_set(err, -EINVAL, "load_interval_ms %u: allowed %d..%d", interval_ms,
                             INTERVAL_MS_MIN, INTERVAL_MS_MAX);
     }
-    if (options->rebalance_watch != NULL) {
+    if (options->rebalance_watch != nullptr) {
         return check_rebalancing(options, err);
     }
     if (options->rebalance_hold_ms != 0) {
@@ -239,11 +239,12 @@ static int check_options(const struct regfast_register_options *options, struct 
 /* The new lease replaces the previous instance's listing, so the set must be read before. */
 static void inherit(struct rf_reporter *reporter)
 {
-    (void)regfast_watch_wait(reporter->watch, 0, FIRST_COPY_WAIT_MS, NULL, 0); /* or start anew */
+    (void)regfast_watch_wait(reporter->watch, 0, FIRST_COPY_WAIT_MS, nullptr,
+                             0); /* or start anew */
     const struct rf_group *group = enter_group(reporter);
     const struct rf_member *previous =
-        group != NULL ? rf_group_member(group, rf_slice_text(reporter->id)) : NULL;
-    if (previous != NULL && previous->disabled_points != NULL) {
+        group != nullptr ? rf_group_member(group, rf_slice_text(reporter->id)) : nullptr;
+    if (previous != nullptr && previous->disabled_points != nullptr) {
         strcpy(reporter->inherited, previous->disabled_points);
         strcpy(rf_runner_lock(reporter->runner)->report.disabled, reporter->inherited);
         rf_runner_unlock(reporter->runner);
@@ -254,15 +255,15 @@ static void inherit(struct rf_reporter *reporter)
 int rf_reporter_new(const struct regfast_register_options *options, struct rf_runner *runner,
                     struct rf_reporter **ret_reporter, struct rf_error *err)
 {
-    *ret_reporter = NULL;
+    *ret_reporter = nullptr;
     if (check_options(options, err) < 0) {
         return -EINVAL;
     }
-    if (options->lease == NULL) {
+    if (options->lease == nullptr) {
         return 0;
     }
     struct rf_reporter *reporter = malloc(sizeof(*reporter));
-    if (reporter == NULL) {
+    if (reporter == nullptr) {
         return rf_error_set(err, -ENOMEM, "no memory for a registration");
     }
     const uint64_t interval_ms =
@@ -277,13 +278,13 @@ int rf_reporter_new(const struct regfast_register_options *options, struct rf_ru
         .watch = options->rebalance_watch,
     };
     (void)snprintf(reporter->id, sizeof(reporter->id), "%s",
-                   options->id != NULL ? options->id : "");
-    (void)pthread_mutex_init(&reporter->mutex, NULL); /* cannot fail without attributes */
+                   options->id != nullptr ? options->id : "");
+    (void)pthread_mutex_init(&reporter->mutex, nullptr); /* cannot fail without attributes */
     rf_largest_key_init(&reporter->largest_key);
     rf_cond_init(&reporter->has_stopped);
-    if (reporter->watch != NULL) {
+    if (reporter->watch != nullptr) {
         reporter->record = rf_hazard_record_acquire(rf_replica_views(reporter->watch->replica));
-        if (reporter->record == NULL) {
+        if (reporter->record == nullptr) {
             rf_reporter_free(reporter);
             return rf_error_set(err, -ENOMEM, "no memory for a registration");
         }
@@ -299,7 +300,7 @@ int rf_reporter_start(struct rf_reporter *reporter, struct rf_exclusive *exclusi
     (void)pthread_mutex_lock(&reporter->mutex);
     reporter->is_running = true;
     reporter->exclusive = exclusive;
-    const int code = reporter->watch != NULL ? start_thread(reporter) : 0;
+    const int code = reporter->watch != nullptr ? start_thread(reporter) : 0;
     (void)pthread_mutex_unlock(&reporter->mutex);
     return code < 0 ? rf_error_set(err, code, "no thread for rebalancing: %s", rf_strerror(code))
                     : 0;
@@ -307,27 +308,27 @@ int rf_reporter_start(struct rf_reporter *reporter, struct rf_exclusive *exclusi
 
 void rf_reporter_stop(struct rf_reporter *reporter)
 {
-    if (reporter == NULL) {
+    if (reporter == nullptr) {
         return;
     }
     (void)pthread_mutex_lock(&reporter->mutex);
-    const struct rounds *rounds = reporter->is_running ? atomic_load(&reporter->rounds) : NULL;
+    const struct rounds *rounds = reporter->is_running ? atomic_load(&reporter->rounds) : nullptr;
     reporter->is_running = false;
     (void)pthread_cond_signal(&reporter->has_stopped);
     (void)pthread_mutex_unlock(&reporter->mutex);
-    if (rounds != NULL) {
-        (void)pthread_join(rounds->thread, NULL);
+    if (rounds != nullptr) {
+        (void)pthread_join(rounds->thread, nullptr);
     }
     atomic_store(&reporter->status, -ESHUTDOWN);
 }
 
 void rf_reporter_free(struct rf_reporter *reporter)
 {
-    if (reporter == NULL) {
+    if (reporter == nullptr) {
         return;
     }
     rf_reporter_stop(reporter);
-    if (reporter->record != NULL) {
+    if (reporter->record != nullptr) {
         rf_hazard_record_release(reporter->record);
     }
     rf_largest_key_fini(&reporter->largest_key);

@@ -45,8 +45,8 @@ struct rf_slow_start {
 /* `placement` is NULL if it is not known yet. */
 static int check_placement(const char *placement, uint32_t weight, struct rf_error *err)
 {
-    struct rf_placement_spec spec = {0};
-    if (placement != NULL && rf_placement_listed_parse(placement, &spec, err) < 0) {
+    struct rf_placement_spec spec = {};
+    if (placement != nullptr && rf_placement_listed_parse(placement, &spec, err) < 0) {
         return -EINVAL;
     }
     if (rf_placement_counts_by_group(spec.placement)) {
@@ -72,7 +72,7 @@ int rf_slow_start_check(const struct regfast_register_options *options, struct r
         return rf_error_set(err, -EINVAL, "slow start of %u ms, allowed 0..%d",
                             options->slow_start_ms, DURATION_MS_MAX);
     }
-    if (options->handover_send != NULL) {
+    if (options->handover_send != nullptr) {
         return rf_error_set(err, -EINVAL,
                             "slow start with handover: a member that receives its entries does not "
                             "start cold; choose one of them");
@@ -92,8 +92,8 @@ static void drop_first(struct rf_slow_start *ramp)
 {
     regfast_member_list_free(ramp->first);
     free(ramp->is_established);
-    ramp->first = NULL;
-    ramp->is_established = NULL;
+    ramp->first = nullptr;
+    ramp->is_established = nullptr;
 }
 
 /* `since_ms` alone proves no restart, because it can also change with the registry. */
@@ -116,7 +116,7 @@ static enum rf_read_peers take_first(struct rf_slow_start *ramp, struct regfast_
     }
     drop_first(ramp);
     ramp->is_established = calloc(list->count + 1, sizeof(bool));
-    if (ramp->is_established == NULL) {
+    if (ramp->is_established == nullptr) {
         return RF_READ_UNAVAILABLE;
     }
     ramp->first = list;
@@ -140,18 +140,18 @@ static void count_member(const struct rf_slow_start *ramp, const struct regfast_
 static bool are_most_established(struct rf_slow_start *ramp, const struct regfast_member_list *list)
 {
     const struct regfast_member_list *first = ramp->first;
-    struct member_counts newer = {0};
+    struct member_counts newer = {};
     for (size_t i = 0, at = 0; i < list->count; i++) { /* both lists are sorted by id */
         const struct regfast_member *member = list->members[i];
         while (at < first->count && strcmp(first->members[at]->id, member->id) < 0) {
             at++;
         }
-        const struct regfast_member *before = at < first->count ? first->members[at] : NULL;
+        const struct regfast_member *before = at < first->count ? first->members[at] : nullptr;
         bool is_newer = false;
         if (strcmp(member->id, ramp->id) == 0) {
             continue;
         }
-        if (before != NULL && serves(before) && strcmp(before->id, member->id) == 0) {
+        if (before != nullptr && serves(before) && strcmp(before->id, member->id) == 0) {
             ramp->is_established[at] = serves(member) && !has_started_again(ramp, before, member);
             is_newer = serves(member) && !ramp->is_established[at];
         } else {
@@ -161,7 +161,7 @@ static bool are_most_established(struct rf_slow_start *ramp, const struct regfas
             count_member(ramp, member, &newer);
         }
     }
-    struct member_counts established = {0};
+    struct member_counts established = {};
     for (size_t i = 0; i < first->count; i++) {
         if (ramp->is_established[i]) {
             count_member(ramp, first->members[i], &established);
@@ -193,12 +193,12 @@ static int list_members(struct rf_slow_start *ramp, struct regfast_member_list *
 {
     char found[REGISTRIES_TEXT_SIZE] = "";
     int code = 0;
-    if (ramp->client == NULL && ramp->registries == NULL) {
+    if (ramp->client == nullptr && ramp->registries == nullptr) {
         code = ramp->find_registries(ramp->context, found, sizeof(found));
     }
     rf_runner_unlock(ramp->runner);
-    if (code == 0 && ramp->client == NULL) {
-        code = open_client(ramp, ramp->registries != NULL ? ramp->registries : found, err);
+    if (code == 0 && ramp->client == nullptr) {
+        code = open_client(ramp, ramp->registries != nullptr ? ramp->registries : found, err);
     }
     if (code == 0) {
         code = regfast_members(ramp->client, ramp->group, ret_list, err->text, sizeof(err->text));
@@ -212,7 +212,7 @@ static enum rf_read_peers classify_error(struct rf_slow_start *ramp, int code, c
     if (code == -EINVAL || rf_is_refusal(code)) {
         (void)rf_error_set(
             &ramp->status, code, "slow start must read the group%s: %s",
-            ramp->registries == NULL ? " with REGFAST_CA and REGFAST_TOKEN_FILE" : "", text);
+            ramp->registries == nullptr ? " with REGFAST_CA and REGFAST_TOKEN_FILE" : "", text);
         return RF_READ_DENIED;
     }
     return code == REGFAST_ENOTFOUND || code == -EPERM ? RF_READ_NOT_FOUND : RF_READ_UNAVAILABLE;
@@ -220,7 +220,7 @@ static enum rf_read_peers classify_error(struct rf_slow_start *ramp, int code, c
 
 static enum rf_read_peers classify(struct rf_slow_start *ramp, struct regfast_member_list *list)
 {
-    if (ramp->first == NULL || ramp->life->health.is_unhealthy) {
+    if (ramp->first == nullptr || ramp->life->health.is_unhealthy) {
         const enum rf_read_peers peers = take_first(ramp, list);
         if (peers != RF_READ_ESTABLISHED) {
             return peers;
@@ -232,10 +232,10 @@ static enum rf_read_peers classify(struct rf_slow_start *ramp, struct regfast_me
 /* Returns the milliseconds until the next read. */
 static uint64_t read_group(struct rf_slow_start *ramp)
 {
-    struct regfast_member_list *list = NULL;
-    struct rf_error err = {0};
+    struct regfast_member_list *list = nullptr;
+    struct rf_error err = {};
     const int code = list_members(ramp, &list, &err);
-    if (code == -EAGAIN && ramp->client == NULL) {
+    if (code == -EAGAIN && ramp->client == nullptr) {
         return JOIN_POLL_MS;
     }
     struct rf_lifecycle_read read = {.peers = code == 0 ? classify(ramp, list)
@@ -283,7 +283,7 @@ static void *run(void *context)
     (void)pthread_setname_np(pthread_self(), "rf-slow-start"); /* cosmetic */
     for (bool has_left = false; !has_left;) {
         ramp->life = rf_runner_lock(ramp->runner);
-        while (ramp->client == NULL && !rf_lifecycle_needs_reads(ramp->life) &&
+        while (ramp->client == nullptr && !rf_lifecycle_needs_reads(ramp->life) &&
                ramp->life->phase != RF_PHASE_LEFT) {
             rf_runner_wait(ramp->runner, UINT64_MAX);
         }
@@ -292,14 +292,14 @@ static void *run(void *context)
         rf_runner_unlock(ramp->runner);
         drop_first(ramp);
         regfast_close(ramp->client);
-        ramp->client = NULL;
+        ramp->client = nullptr;
     }
-    return NULL;
+    return nullptr;
 }
 
 static void destroy(struct rf_slow_start *ramp)
 {
-    if (ramp->lease.token != NULL) {
+    if (ramp->lease.token != nullptr) {
         explicit_bzero((char *)ramp->lease.token, strlen(ramp->lease.token));
     }
     free(ramp);
@@ -308,7 +308,7 @@ static void destroy(struct rf_slow_start *ramp)
 /* Copies what a later client needs to `to`, which may be NULL. Returns the strings' size. */
 static size_t copy_access(const struct regfast_register_options *options, struct rf_slow_start *to)
 {
-    if (options->lease == NULL) {
+    if (options->lease == nullptr) {
         return 0;
     }
     struct regfast_lease_options lease = *options->lease;
@@ -318,12 +318,12 @@ static size_t copy_access(const struct regfast_register_options *options, struct
     size_t size = 0;
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         const char *text = *texts[i];
-        if (text != NULL && to != NULL) {
+        if (text != nullptr && to != nullptr) {
             *texts[i] = strcpy(to->strings + size, text);
         }
-        size += text != NULL ? strlen(text) + 1 : 0;
+        size += text != nullptr ? strlen(text) + 1 : 0;
     }
-    if (to != NULL) {
+    if (to != nullptr) {
         to->registries = registries;
         to->lease = lease;
     }
@@ -334,8 +334,8 @@ int rf_slow_start_new(const struct regfast_register_options *options, struct rf_
                       rf_find_registries *find_registries, void *context,
                       struct rf_slow_start **ret_ramp, struct rf_error *err)
 {
-    struct rf_slow_start *ramp = malloc(sizeof(*ramp) + copy_access(options, NULL));
-    if (ramp == NULL) {
+    struct rf_slow_start *ramp = malloc(sizeof(*ramp) + copy_access(options, nullptr));
+    if (ramp == nullptr) {
         return rf_error_set(err, -ENOMEM, "no memory for a registration");
     }
     *ramp = (struct rf_slow_start){
@@ -350,7 +350,7 @@ int rf_slow_start_new(const struct regfast_register_options *options, struct rf_
     (void)snprintf(ramp->id, sizeof(ramp->id), "%s", options->id);
     (void)snprintf(ramp->zone, sizeof(ramp->zone), "%s",
                    rf_public_meta_zone(options->meta, options->meta_count));
-    int code = ramp->registries != NULL ? open_client(ramp, ramp->registries, err) : 0;
+    int code = ramp->registries != nullptr ? open_client(ramp, ramp->registries, err) : 0;
     if (code >= 0) {
         code = rf_thread_start(&ramp->thread, run, ramp);
     }
@@ -365,7 +365,7 @@ int rf_slow_start_new(const struct regfast_register_options *options, struct rf_
 
 int rf_slow_start_status(struct rf_slow_start *ramp, struct rf_error *err)
 {
-    if (ramp == NULL) {
+    if (ramp == nullptr) {
         return 0;
     }
     const bool is_reading = rf_runner_lock(ramp->runner)->phase == RF_PHASE_READING;
@@ -376,8 +376,8 @@ int rf_slow_start_status(struct rf_slow_start *ramp, struct rf_error *err)
 
 void rf_slow_start_free(struct rf_slow_start *ramp)
 {
-    if (ramp != NULL) {
-        (void)pthread_join(ramp->thread, NULL);
+    if (ramp != nullptr) {
+        (void)pthread_join(ramp->thread, nullptr);
         destroy(ramp);
     }
 }

@@ -36,8 +36,8 @@ int rf_replica_reader_new(struct rf_replica *replica, struct regfast_reader **re
 {
     struct regfast_reader *reader = aligned_alloc(alignof(struct regfast_reader), sizeof(*reader));
     struct rf_hazard_record *record =
-        reader == NULL ? NULL : rf_hazard_record_acquire(&replica->hazard);
-    if (record == NULL) {
+        reader == nullptr ? nullptr : rf_hazard_record_acquire(&replica->hazard);
+    if (record == nullptr) {
         free(reader);
         return -ENOMEM;
     }
@@ -48,7 +48,7 @@ int rf_replica_reader_new(struct rf_replica *replica, struct regfast_reader **re
 
 void regfast_reader_free(struct regfast_reader *reader)
 {
-    if (reader != NULL) {
+    if (reader != nullptr) {
         rf_hazard_record_release(reader->record);
         rf_balancer_fini(&reader->balancer);
         free(reader);
@@ -77,7 +77,7 @@ static int code_of(const struct rf_view *view)
 
 static inline bool is_bad_key(const void *key, size_t key_size)
 {
-    return key_size > REGFAST_KEY_SIZE_MAX || (key == NULL && key_size > 0);
+    return key_size > REGFAST_KEY_SIZE_MAX || (key == nullptr && key_size > 0);
 }
 
 /* Counts lookups in a view that has a ring, so that the writer can tell when a table pays. */
@@ -129,7 +129,7 @@ __attribute__((noinline)) static uint64_t hash_any(const struct rf_view *view, c
 __attribute__((noinline)) static int match_any(struct regfast_reader *reader, const void *key,
                                                size_t key_size, struct regfast_owner *ret_owner)
 {
-    if (reader == NULL || ret_owner == NULL || is_bad_key(key, key_size)) {
+    if (reader == nullptr || ret_owner == nullptr || is_bad_key(key, key_size)) {
         return -EINVAL;
     }
     const struct rf_view *view = enter(reader);
@@ -164,7 +164,7 @@ static inline int match_fast(struct regfast_reader *reader, const void *key, siz
 {
     struct rf_hazard_value *value;
     uint16_t slot;
-    if (RF_UNLIKELY(reader == NULL || key == NULL || ret_owner == NULL)) {
+    if (RF_UNLIKELY(reader == nullptr || key == nullptr || ret_owner == nullptr)) {
         return -EINVAL;
     }
     if (!rf_hazard_try_enter(&reader->replica->hazard, reader->record, &value)) {
@@ -211,7 +211,8 @@ __attribute__((flatten)) static int match_batch(const struct rf_view *view,
     for (size_t i = 0; i < count; i++) {
         const void *key = keys[i].data;
         const size_t key_size = keys[i].size;
-        if (RF_LIKELY(view->kind == RF_VIEW_V2 && key != NULL && key_size - 1 < KEY_SIZE_SHORT)) {
+        if (RF_LIKELY(view->kind == RF_VIEW_V2 && key != nullptr &&
+                      key_size - 1 < KEY_SIZE_SHORT)) {
             hashes[i] = XXH3_64bits(key, key_size);
         } else if (is_bad_key(key, key_size)) {
             return -EINVAL;
@@ -229,7 +230,7 @@ __attribute__((flatten)) static int match_batch(const struct rf_view *view,
 int regfast_local_match_many(struct regfast_reader *reader, const struct regfast_key *keys,
                              size_t keys_count, struct regfast_owner *ret_owners)
 {
-    if (reader == NULL || (keys_count > 0 && (keys == NULL || ret_owners == NULL))) {
+    if (reader == nullptr || (keys_count > 0 && (keys == nullptr || ret_owners == nullptr))) {
         return -EINVAL;
     }
     const struct rf_view *view = enter(reader);
@@ -246,7 +247,7 @@ int regfast_local_match_many(struct regfast_reader *reader, const struct regfast
 static int find_owners(struct regfast_reader *reader, bool is_across_zones, const void *key,
                        size_t key_size, size_t count, struct regfast_owner *ret_owners)
 {
-    if (reader == NULL || ret_owners == NULL || is_bad_key(key, key_size) || count < 1 ||
+    if (reader == nullptr || ret_owners == nullptr || is_bad_key(key, key_size) || count < 1 ||
         count > REGFAST_OWNERS_MAX) {
         return -EINVAL;
     }
@@ -286,9 +287,9 @@ int regfast_local_owners_across_zones(struct regfast_reader *reader, const void 
 static int match_next(const struct rf_view *view, const void *key, size_t key_size,
                       struct regfast_owner *ret_owner)
 {
-    const struct rf_ring *ring = NULL;
+    const struct rf_ring *ring = nullptr;
     const int code = rf_view_next_ring(view, &ring);
-    if (code < 0 || ring == NULL) {
+    if (code < 0 || ring == nullptr) {
         return code == -ERANGE ? REGFAST_ELIMIT : code < 0 ? code : REGFAST_ENOTFOUND;
     }
     const char *id = rf_ring_member(ring, rf_ring_owner(ring, hash_any(view, key, key_size)))->id;
@@ -302,7 +303,7 @@ static int match_next(const struct rf_view *view, const void *key, size_t key_si
 int regfast_local_next_owner(struct regfast_reader *reader, const void *key, size_t key_size,
                              struct regfast_owner *ret_owner)
 {
-    if (reader == NULL || ret_owner == NULL || is_bad_key(key, key_size)) {
+    if (reader == nullptr || ret_owner == nullptr || is_bad_key(key, key_size)) {
         return -EINVAL;
     }
     const struct rf_view *view = enter(reader);
@@ -343,8 +344,8 @@ __attribute__((noinline)) static int choose_any(struct regfast_reader *reader, c
                                                 struct regfast_choice *ret_choice)
 {
     struct rf_match_options checked;
-    if (reader == NULL || ret_choice == NULL || is_bad_key(key, key_size) ||
-        rf_match_options_read(options, &checked, NULL) < 0) {
+    if (reader == nullptr || ret_choice == nullptr || is_bad_key(key, key_size) ||
+        rf_match_options_read(options, &checked, nullptr) < 0) {
         return -EINVAL;
     }
     const struct rf_view *view = enter(reader);
@@ -365,8 +366,8 @@ __attribute__((noinline)) static int choose_any(struct regfast_reader *reader, c
 
 static inline bool only_spreads(const struct regfast_match_options *options)
 {
-    return options != NULL && options->size == sizeof(*options) && options->spread &&
-           options->zone == NULL && options->cost <= RF_COST_MAX;
+    return options != nullptr && options->size == sizeof(*options) && options->spread &&
+           options->zone == nullptr && options->cost <= RF_COST_MAX;
 }
 
 /* Spreading has a fast path, under the same conditions as regfast_local_match. */
@@ -375,8 +376,8 @@ __attribute__((flatten)) int regfast_local_match_with(struct regfast_reader *rea
                                                       const struct regfast_match_options *options,
                                                       struct regfast_choice *ret_choice)
 {
-    if (RF_UNLIKELY(key_size - 1 >= KEY_SIZE_MEDIUM || reader == NULL || key == NULL ||
-                    ret_choice == NULL || !only_spreads(options))) {
+    if (RF_UNLIKELY(key_size - 1 >= KEY_SIZE_MEDIUM || reader == nullptr || key == nullptr ||
+                    ret_choice == nullptr || !only_spreads(options))) {
         return choose_any(reader, key, key_size, options, ret_choice);
     }
     const uint64_t hash = XXH3_64bits(key, key_size);
@@ -403,7 +404,8 @@ __attribute__((flatten)) int regfast_local_match_with(struct regfast_reader *rea
 int regfast_local_ownership(struct regfast_reader *reader, const char *id, const void *key,
                             size_t key_size, struct regfast_ownership *ret_ownership)
 {
-    if (reader == NULL || id == NULL || ret_ownership == NULL || is_bad_key(key, key_size)) {
+    if (reader == nullptr || id == nullptr || ret_ownership == nullptr ||
+        is_bad_key(key, key_size)) {
         return -EINVAL;
     }
     if (reader->replica->is_inherited) {
@@ -415,7 +417,7 @@ int regfast_local_ownership(struct regfast_reader *reader, const char *id, const
     const bool has_owner = regfast_local_match(reader, key, key_size, &ret_ownership->owner) == 0;
     const uint64_t after_ns = atomic_load(&reader->replica->current_until_ns);
     if (!has_owner) {
-        ret_ownership->owner = (struct regfast_owner){0};
+        ret_ownership->owner = (struct regfast_owner){};
     }
     ret_ownership->is_mine = has_owner && strcmp(ret_ownership->owner.id, id) == 0 &&
                              !rf_is_replaced_cached(&reader->replaced, reader->replica->group, id,

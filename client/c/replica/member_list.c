@@ -26,8 +26,8 @@ struct regfast_member_list *rf_member_list_allocate(struct rf_member_list_builde
         sizeof(*list) + builder->members_count * (sizeof(struct regfast_member) + sizeof(void *)) +
         builder->pairs_count * sizeof(struct regfast_meta) + builder->strings_size +
         rf_text_size(placement));
-    if (list == NULL) {
-        return NULL;
+    if (list == nullptr) {
+        return nullptr;
     }
     builder->list = list;
     builder->next_member = (struct regfast_member *)(list + 1);
@@ -106,7 +106,7 @@ struct rf_member rf_member_from_public(const struct regfast_member *member)
 uint32_t rf_public_default_weight(const struct regfast_member_list *list)
 {
     struct rf_placement_spec spec;
-    if (rf_placement_listed_parse(list->placement, &spec, NULL) < 0) {
+    if (rf_placement_listed_parse(list->placement, &spec, nullptr) < 0) {
         return 1;
     }
     const unsigned source = list->count > 0 ? list->members[0]->source : RF_MEMBER_LEASE;
@@ -151,7 +151,7 @@ const char *regfast_reason_name(enum regfast_reason reason)
 const char *rf_public_meta_zone(const struct regfast_meta *meta, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        if (strcmp(meta[i].key, RF_ZONE_KEY) == 0 && meta[i].value != NULL) {
+        if (strcmp(meta[i].key, RF_ZONE_KEY) == 0 && meta[i].value != nullptr) {
             return meta[i].value;
         }
     }

@@ -33,7 +33,7 @@ static void clear(struct rf_moved *moved)
     }
     free((void *)moved->peers);
     free(moved->arcs);
-    *moved = (struct rf_moved){0};
+    *moved = (struct rf_moved){};
 }
 
 void rf_moves_clear(struct rf_moves *moves)
@@ -69,12 +69,12 @@ static struct rf_moved_peer *intern_peer(struct rf_moved *moved, const char *id,
     if (moved->peers_count == RF_MOVES_PEERS_MAX ||
         !rf_grow((void *)&moved->peers, moved->peers_count, &moved->peers_capacity,
                  sizeof(void *))) {
-        return NULL;
+        return nullptr;
     }
     const size_t id_size = strlen(id) + 1;
     const size_t addr_size = strlen(addr) + 1;
     struct rf_moved_peer *peer = malloc(sizeof(*peer) + id_size + addr_size);
-    if (peer != NULL) {
+    if (peer != nullptr) {
         *peer = (struct rf_moved_peer){.addr = peer->id + id_size};
         memcpy(peer->id, id, id_size);
         memcpy(peer->id + id_size, addr, addr_size);
@@ -128,10 +128,10 @@ static bool merge_arc(void *user, uint64_t first, uint64_t last, uint16_t slot)
         }
     }
     const struct rf_member *member =
-        slot == RF_RING_NO_SLOT ? NULL : rf_group_slot(merge->peers, slot);
-    struct rf_moved_peer *peer =
-        member == NULL ? intern_peer(moved, "", "") : intern_peer(moved, member->id, member->addr);
-    return peer != NULL && append(merge, (struct rf_moved_arc){first, last, peer});
+        slot == RF_RING_NO_SLOT ? nullptr : rf_group_slot(merge->peers, slot);
+    struct rf_moved_peer *peer = member == nullptr ? intern_peer(moved, "", "")
+                                                   : intern_peer(moved, member->id, member->addr);
+    return peer != nullptr && append(merge, (struct rf_moved_arc){first, last, peer});
 }
 
 /* Records the keys that `id` has in `with` and not in `without`, which may be NULL. */
@@ -139,13 +139,13 @@ static void add(struct rf_moved *moved, const char *id, const struct rf_view *wi
                 const struct rf_view *without)
 {
     uint16_t slot;
-    if (moved->is_all || with == NULL || with->ring == NULL ||
+    if (moved->is_all || with == nullptr || with->ring == nullptr ||
         !rf_group_find_slot(with->group, id, &slot)) {
         return;
     }
-    struct merge merge = {.moved = moved, .peers = without == NULL ? NULL : without->group};
-    bool is_exact = rf_ring_each_lost(with->ring, slot, without == NULL ? NULL : without->ring,
-                                      merge_arc, &merge);
+    struct merge merge = {.moved = moved, .peers = without == nullptr ? nullptr : without->group};
+    bool is_exact = rf_ring_each_lost(
+        with->ring, slot, without == nullptr ? nullptr : without->ring, merge_arc, &merge);
     if (is_exact && merge.count == 0) {
         return;
     }
@@ -172,8 +172,9 @@ static bool has_shared_since(const struct rf_member *member)
 
 static const struct rf_member *member_of(const struct rf_view *view, const char *id)
 {
-    return view == NULL || view->group == NULL ? NULL
-                                               : rf_group_member(view->group, rf_slice_text(id));
+    return view == nullptr || view->group == nullptr
+               ? nullptr
+               : rf_group_member(view->group, rf_slice_text(id));
 }
 
 /* Notes the member's `since`. Returns whether it shows that the member was out of the ring in a
@@ -184,8 +185,8 @@ static bool note_since(struct rf_moves *moves, const char *id, const struct rf_v
     const struct rf_member *old = member_of(before, id);
     const struct rf_member *new = member_of(after, id);
     const uint64_t known_ms = moves->since_ms;
-    moves->since_ms = new == NULL ? 0 : new->since_ms;
-    if (old == NULL || new == NULL || old->state != new->state ||
+    moves->since_ms = new == nullptr ? 0 : new->since_ms;
+    if (old == nullptr || new == nullptr || old->state != new->state ||
         old->is_unhealthy != new->is_unhealthy) {
         return false;
     }
@@ -202,10 +203,11 @@ void rf_moves_add(struct rf_moves *moves, const char *id, const struct rf_view *
                   const struct rf_view *after)
 {
     const bool was_absent = note_since(moves, id, before, after);
-    if (before == NULL || before->ring == NULL || after == NULL || after->ring == NULL ||
-        rf_placement_spec_compare(before->spec, after->spec) != 0 || was_absent) {
-        add(&moves->lost, id, before, NULL);
-        add(&moves->gained, id, after, NULL);
+    if (before == nullptr || before->ring == nullptr || after == nullptr ||
+        after->ring == nullptr || rf_placement_spec_compare(before->spec, after->spec) != 0 ||
+        was_absent) {
+        add(&moves->lost, id, before, nullptr);
+        add(&moves->gained, id, after, nullptr);
     } else if (before->group->digest != after->group->digest) {
         add(&moves->lost, id, before, after);
         add(&moves->gained, id, after, before);
@@ -241,8 +243,8 @@ struct regfast_moves *rf_moves_take(struct rf_moves *moves)
     const size_t entries_max = moves->lost.peers_count + moves->gained.peers_count + 2;
     struct result *result =
         malloc(sizeof(*result) + entries_max * (sizeof(result->entries[0]) + sizeof(void *)));
-    if (result == NULL) {
-        return NULL;
+    if (result == nullptr) {
+        return nullptr;
     }
     *result = (struct result){.moves = *moves};
     *moves = (struct rf_moves){.since_ms = moves->since_ms};
@@ -271,32 +273,32 @@ static const struct regfast_move *find(const struct rf_moved *moved,
     if (moved->is_all) {
         return entries[0];
     }
-    if (moved->arcs_count == 0 || (key == NULL && key_size > 0)) {
-        return NULL;
+    if (moved->arcs_count == 0 || (key == nullptr && key_size > 0)) {
+        return nullptr;
     }
     const uint64_t hash = rf_placement_spec_hash(moved->spec, key, key_size);
     const struct rf_moved_arc *arc =
         bsearch(&hash, moved->arcs, moved->arcs_count, sizeof(*arc), compare_hash);
-    return arc == NULL ? NULL : arc->peer->move;
+    return arc == nullptr ? nullptr : arc->peer->move;
 }
 
 const struct regfast_move *regfast_moves_lost(const struct regfast_moves *moves, const void *key,
                                               size_t key_size)
 {
     const struct result *result = (const struct result *)moves;
-    return moves == NULL ? NULL : find(&result->moves.lost, moves->lost, key, key_size);
+    return moves == nullptr ? nullptr : find(&result->moves.lost, moves->lost, key, key_size);
 }
 
 const struct regfast_move *regfast_moves_gained(const struct regfast_moves *moves, const void *key,
                                                 size_t key_size)
 {
     const struct result *result = (const struct result *)moves;
-    return moves == NULL ? NULL : find(&result->moves.gained, moves->gained, key, key_size);
+    return moves == nullptr ? nullptr : find(&result->moves.gained, moves->gained, key, key_size);
 }
 
 void regfast_moves_free(struct regfast_moves *moves)
 {
-    if (moves != NULL) {
+    if (moves != nullptr) {
         rf_moves_clear(&((struct result *)moves)->moves);
         free(moves);
     }

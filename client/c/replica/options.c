@@ -7,7 +7,7 @@ int rf_client_read_options(const char *name, const void *options, size_t size_mi
                            size_t known_size, struct rf_error *err)
 {
     memset(known, 0, known_size);
-    if (options == NULL) {
+    if (options == nullptr) {
         return 0;
     }
     const size_t size = *(const size_t *)options;
@@ -39,7 +39,7 @@ int rf_match_options_read(const struct regfast_match_options *options,
     const int code =
         rf_client_read_options("match options", options, RF_SIZE_UP_TO(regfast_match_options, cost),
                                &known, sizeof(known), err);
-    *ret_options = (struct rf_match_options){rf_slice_text(known.zone != NULL ? known.zone : ""),
+    *ret_options = (struct rf_match_options){rf_slice_text(known.zone != nullptr ? known.zone : ""),
                                              known.cost, known.spread != 0};
     if (code < 0) {
         return code;

@@ -18,18 +18,18 @@ static bool has_fork_handler;
 static void after_fork_in_child(void)
 {
     lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
-    members = (struct rf_list){0};
+    members = (struct rf_list){};
     changes_count++;
 }
 
 static void add_fork_handler(void)
 {
-    has_fork_handler = pthread_atfork(NULL, NULL, after_fork_in_child) == 0;
+    has_fork_handler = pthread_atfork(nullptr, nullptr, after_fork_in_child) == 0;
 }
 
 static void copy_name(char name[RF_NAME_SIZE_MAX + 1], const char *text)
 {
-    (void)snprintf(name, RF_NAME_SIZE_MAX + 1, "%s", text != NULL ? text : "");
+    (void)snprintf(name, RF_NAME_SIZE_MAX + 1, "%s", text != nullptr ? text : "");
 }
 
 int rf_own_member_add(struct rf_own_member *member, const char *group, const char *id,
@@ -71,7 +71,7 @@ void rf_own_member_remove(struct rf_own_member *member)
 
 int regfast_is_replaced(const char *group, const char *id, const char *addr)
 {
-    if (group == NULL || id == NULL || addr == NULL) {
+    if (group == nullptr || id == nullptr || addr == nullptr) {
         return -EINVAL;
     }
     if (changes_count == 0) {

@@ -39,7 +39,7 @@ struct rf_replica {
     uint64_t size_max; /* the most bytes that the members may take, and separately the ring */
     char group[RF_NAME_SIZE_MAX + 1]; /* constant, so readers may use it too */
     /* The address of the registry that is connected, or was last. */
-    char server[sizeof(((struct regfast_watch_status *)NULL)->registry)];
+    char server[sizeof(((struct regfast_watch_status *)nullptr)->registry)];
 
     struct rf_placement_spec spec; /* the placement of the received state */
     struct rf_member_table *table; /* the received state; NULL: a snapshot is needed */

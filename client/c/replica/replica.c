@@ -62,7 +62,7 @@ int rf_replica_new(const char *group, struct rf_replica **ret_replica, struct rf
     (void)pthread_once(&once, add_fork_handlers);
     struct rf_replica *replica = aligned_alloc(alignof(struct rf_replica), sizeof(*replica));
     struct rf_view *view = rf_view_new_unknown();
-    if (replica == NULL || view == NULL || !has_fork_handlers) {
+    if (replica == nullptr || view == nullptr || !has_fork_handlers) {
         free(replica);
         free(view);
         return rf_error_set(err, -ENOMEM, "no memory for a watch");
@@ -72,7 +72,7 @@ int rf_replica_new(const char *group, struct rf_replica **ret_replica, struct rf
     strcpy(replica->group, group);
     replica->is_disconnected = true;
     replica->size_max = RF_REPLICA_SIZE_MAX_DEFAULT;
-    (void)pthread_mutex_init(&replica->mutex, NULL); /* cannot fail without attributes */
+    (void)pthread_mutex_init(&replica->mutex, nullptr); /* cannot fail without attributes */
     lock_replicas();
     rf_list_append(&replicas, &replica->link);
     unlock_replicas();
@@ -87,7 +87,7 @@ void rf_replica_set_size_max(struct rf_replica *replica, uint64_t size_max)
 
 void rf_replica_free(struct rf_replica *replica)
 {
-    if (replica == NULL) {
+    if (replica == nullptr) {
         return;
     }
     lock_replicas();
@@ -106,7 +106,7 @@ static void reset_received(struct rf_replica *replica)
 {
     RF_ASSERT(!replica->is_updating);
     rf_member_table_free(replica->table);
-    replica->table = NULL;
+    replica->table = nullptr;
     replica->instance = 0;
     replica->version = 0;
 }
@@ -168,7 +168,7 @@ static int take_placement(struct rf_replica *replica, const struct rf_wire_watch
 {
     char text[RF_NAME_SIZE_MAX + 1];
     struct rf_placement_spec spec;
-    if (rf_placement_listed_parse(copy_name(text, head->placement), &spec, NULL) < 0) {
+    if (rf_placement_listed_parse(copy_name(text, head->placement), &spec, nullptr) < 0) {
         return rf_error_set(err, RF_EMALFORMED,
                             "placement %s is unknown to this library: update libregfast",
                             RF_QUOTED(text));
@@ -195,7 +195,7 @@ static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_h
 {
     RF_ASSERT(!replica->is_disconnected);
     if (head->is_snapshot) {
-        if (replica->table == NULL) {
+        if (replica->table == nullptr) {
             int code = create_table(replica, err);
             if (code < 0) {
                 return code;
@@ -211,7 +211,7 @@ static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_h
                             (unsigned long long)head->version,
                             (unsigned long long)replica->version);
     }
-    RF_ASSERT(replica->table != NULL); /* it exists while `instance` is set */
+    RF_ASSERT(replica->table != nullptr); /* it exists while `instance` is set */
     replica->is_updating = true;
     replica->is_snapshot = head->is_snapshot;
     replica->updating_instance = head->instance;
@@ -284,10 +284,10 @@ static void note_confirmed(struct rf_replica *replica, uint64_t now_ns)
 static int commit(struct rf_replica *replica, struct rf_error *err)
 {
     RF_ASSERT(!replica->is_updating); /* readers never see a partial update */
-    struct rf_catalog *catalog = NULL;
+    struct rf_catalog *catalog = nullptr;
     (void)rf_hazard_reclaim(&replica->hazard); /* an old ring would prevent a patch */
     int code = rf_member_table_commit(replica->table, &catalog, err);
-    if (code == 0 && catalog != NULL) {
+    if (code == 0 && catalog != nullptr) {
         rf_catalog_free(replica->committed);
         replica->committed = catalog;
     }
@@ -307,22 +307,22 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
                                           .catalog = replica->committed,
                                           .before = rf_replica_view(replica),
                                           .ring_size_max = replica->size_max};
-    struct rf_view *view = NULL;
+    struct rf_view *view = nullptr;
     const int code = rf_view_new(&source, &view);
     if (code < 0) {
         return code;
     }
-    replica->committed = NULL;
+    replica->committed = nullptr;
     (void)pthread_mutex_lock(&replica->mutex);
     rf_trackers_record(replica, view);
     view->hazard.needs_slow_path |= replica->is_inherited;
     rf_hazard_publish(&replica->hazard, &view->hazard);
     replica->status.version = view->version;
     replica->status.fencing_token = view->fencing_token;
-    replica->status.digest = view->group == NULL ? 0 : view->group->digest;
-    replica->status.members_count = view->group == NULL ? 0 : view->group->members_count;
-    replica->status.in_ring_count = view->group == NULL ? 0 : view->group->in_ring_count;
-    if (update_ns != NULL) {
+    replica->status.digest = view->group == nullptr ? 0 : view->group->digest;
+    replica->status.members_count = view->group == nullptr ? 0 : view->group->members_count;
+    replica->status.in_ring_count = view->group == nullptr ? 0 : view->group->in_ring_count;
+    if (update_ns != nullptr) {
         replica->status.updates++;
         note_confirmed(replica, *update_ns);
     }
@@ -333,7 +333,7 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
 /* Whether the readers' recent scans have cost as much as building a table. */
 static bool table_pays(struct rf_replica *replica, const struct rf_ring *ring, uint64_t now_ns)
 {
-    if (ring == NULL || rf_ring_has_table(ring) ||
+    if (ring == nullptr || rf_ring_has_table(ring) ||
         rf_group_ring_size_bound(rf_ring_points_count(ring), 0) > replica->size_max) {
         return false;
     }
@@ -352,7 +352,7 @@ void rf_replica_tidy(struct rf_replica *replica, uint64_t now_ns)
         return;
     }
     const struct rf_view *view = rf_replica_view(replica);
-    if (replica->table == NULL || replica->committed != NULL || replica->is_updating ||
+    if (replica->table == nullptr || replica->committed != nullptr || replica->is_updating ||
         rf_member_table_has_changes(replica->table)) {
         return;
     }
@@ -360,15 +360,15 @@ void rf_replica_tidy(struct rf_replica *replica, uint64_t now_ns)
         rf_member_table_request_table(replica->table, replica->group);
     }
     if (rf_member_table_update_rings(replica->table, now_ns).is_changed &&
-        commit(replica, NULL) == 0) {
+        commit(replica, nullptr) == 0) {
         (void)swap_view(replica, view->instance, rf_view_wire_version(view),
-                        NULL); /* or with the next update */
+                        nullptr); /* or with the next update */
     }
 }
 
 bool rf_replica_is_building(const struct rf_replica *replica)
 {
-    return replica->table != NULL && !replica->is_inherited &&
+    return replica->table != nullptr && !replica->is_inherited &&
            rf_member_table_has_steps(replica->table, replica->group);
 }
 
@@ -388,7 +388,7 @@ static int publish(struct rf_replica *replica, uint64_t now_ns, struct rf_error 
     if (code < 0) {
         return code;
     }
-    if ((replica->committed != NULL || before->instance != replica->instance ||
+    if ((replica->committed != nullptr || before->instance != replica->instance ||
          rf_view_wire_version(before) != replica->version) &&
         swap_view(replica, replica->instance, replica->version, &now_ns) < 0) {
         return rf_error_set(err, -ENOMEM, "no memory for a view of group '%s'", replica->group);
@@ -419,7 +419,7 @@ static int refuse(struct rf_replica *replica, const char *reason, struct rf_erro
 static bool has_lost_group(const struct rf_replica *replica)
 {
     const struct rf_view *view = rf_replica_view(replica);
-    if (view->ring == NULL || replica->instance == view->instance ||
+    if (view->ring == nullptr || replica->instance == view->instance ||
         rf_member_table_sums(replica->table, replica->group).members_count > 0) {
         return false;
     }
@@ -437,14 +437,14 @@ static uint32_t missing_ttl_s(const struct rf_replica *replica)
 {
     const struct rf_view *view = rf_replica_view(replica);
     uint32_t ttl_s = 0;
-    if (view->ring == NULL) {
+    if (view->ring == nullptr) {
         return 0;
     }
     RF_GROUP_EACH(member, view->group) {
         const struct rf_member *received =
             rf_member_table_find(replica->table, replica->group, member->id);
         if (member->ttl_s > ttl_s && rf_member_is_in_ring(member) &&
-            (received == NULL || received->reason == RF_REASON_EXPIRED)) {
+            (received == nullptr || received->reason == RF_REASON_EXPIRED)) {
             ttl_s = member->ttl_s;
         }
     }
@@ -558,7 +558,7 @@ int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply
 {
     replica->has_skipped_page = false;
     struct rf_error unread;
-    err = err != NULL ? err : &unread;
+    err = err != nullptr ? err : &unread;
     int code = take_page(replica, page, now_ns, err);
     if (code < 0 && code != RF_EUNAVAILABLE) {
         rf_replica_disconnected(replica);
@@ -654,14 +654,15 @@ int rf_replica_stale_page(struct rf_replica *replica, const struct rf_wire_watch
 int rf_replica_copy_inherited(struct rf_replica *replica, const struct rf_replica *inherited,
                               struct rf_error *err)
 {
-    RF_ASSERT(inherited->is_inherited && replica->table == NULL);
+    RF_ASSERT(inherited->is_inherited && replica->table == nullptr);
     const struct rf_view *view = rf_replica_view(inherited);
     if (view->kind == RF_VIEW_UNKNOWN) {
         return 0;
     }
     replica->spec = view->spec;
     int code = create_table(replica, err);
-    RF_TREE_EACH(struct rf_member, member, view->group == NULL ? NULL : view->group->members) {
+    RF_TREE_EACH(struct rf_member, member,
+                 view->group == nullptr ? nullptr : view->group->members) {
         if (code >= 0) {
             code = rf_member_table_put(replica->table, member, err);
         }
@@ -713,15 +714,15 @@ void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t sta
 static struct regfast_member_list *make_list(const struct rf_view *view)
 {
     const struct rf_group *group = view->group;
-    const struct rf_tree *members = group == NULL ? NULL : group->members;
-    struct rf_member_list_builder builder = {0};
+    const struct rf_tree *members = group == nullptr ? nullptr : group->members;
+    struct rf_member_list_builder builder = {};
     RF_TREE_EACH(struct rf_member, member, members) {
         rf_member_list_measure(&builder, member);
     }
     struct regfast_member_list *list = rf_member_list_allocate(
-        &builder, rf_view_wire_version(view), group == NULL ? 0 : group->digest,
-        group != NULL ? group->spec_text : RF_PLACEMENT_SPEC_TEXT(view->spec));
-    RF_TREE_EACH(struct rf_member, member, list != NULL ? members : NULL) {
+        &builder, rf_view_wire_version(view), group == nullptr ? 0 : group->digest,
+        group != nullptr ? group->spec_text : RF_PLACEMENT_SPEC_TEXT(view->spec));
+    RF_TREE_EACH(struct rf_member, member, list != nullptr ? members : nullptr) {
         rf_member_list_add(&builder, member);
     }
     return list;
@@ -734,9 +735,9 @@ int rf_replica_members(struct rf_replica *replica, struct regfast_member_list **
     (void)pthread_mutex_lock(&replica->mutex);
     const struct rf_view *view = rf_replica_view(replica);
     const bool is_known = view->kind != RF_VIEW_UNKNOWN;
-    struct regfast_member_list *list = is_known ? make_list(view) : NULL;
+    struct regfast_member_list *list = is_known ? make_list(view) : nullptr;
     (void)pthread_mutex_unlock(&replica->mutex);
-    if (list == NULL) {
+    if (list == nullptr) {
         return is_known ? rf_error_set(err, -ENOMEM, "no memory for the members of a group")
                         : rf_error_set(err, REGFAST_ENOTREADY, "there is no copy of group '%s' yet",
                                        replica->group);

@@ -41,14 +41,14 @@ static bool has_news(const struct regfast_tracker *tracker, uint64_t now_ns)
 /* Makes the descriptor readable as soon as there is news, and unreadable until then. */
 static void arm(const struct regfast_tracker *tracker, uint64_t now_ns)
 {
-    struct itimerspec timer = {0};
+    struct itimerspec timer = {};
     if (has_news(tracker, now_ns)) {
         timer.it_value.tv_nsec = 1;
     } else if (tracker->is_current) {
         timer.it_value = rf_clock_timespec(atomic_load(&tracker->replica->current_until_ns));
     }
     if (tracker->process == getpid()) {
-        (void)timerfd_settime(tracker->fd, TFD_TIMER_ABSTIME, &timer, NULL); /* cannot fail */
+        (void)timerfd_settime(tracker->fd, TFD_TIMER_ABSTIME, &timer, nullptr); /* cannot fail */
     }
 }
 
@@ -57,11 +57,13 @@ static void record(struct regfast_tracker *tracker, const struct rf_view *before
                    const struct rf_view *after)
 {
     const struct rf_member *member =
-        after->group == NULL ? NULL : rf_group_member(after->group, rf_slice_text(tracker->id));
-    const bool is_replaced = member != NULL && regfast_is_replaced(tracker->replica->group,
-                                                                   tracker->id, member->addr) == 1;
-    rf_moves_add(&tracker->moves, tracker->id, tracker->is_replaced ? NULL : before,
-                 is_replaced ? NULL : after);
+        after->group == nullptr ? nullptr
+                                : rf_group_member(after->group, rf_slice_text(tracker->id));
+    const bool is_replaced =
+        member != nullptr &&
+        regfast_is_replaced(tracker->replica->group, tracker->id, member->addr) == 1;
+    rf_moves_add(&tracker->moves, tracker->id, tracker->is_replaced ? nullptr : before,
+                 is_replaced ? nullptr : after);
     tracker->is_replaced = is_replaced;
 }
 
@@ -78,18 +80,18 @@ static bool has_deferred_change(const struct rf_replica *replica, const char *id
 {
     const struct rf_group *group = rf_replica_view(replica)->group;
     const struct rf_member *published =
-        group == NULL ? NULL : rf_group_member(group, rf_slice_text(id));
+        group == nullptr ? nullptr : rf_group_member(group, rf_slice_text(id));
     const struct rf_member *received = rf_member_table_find(replica->table, replica->group, id);
-    if (received == NULL) {
-        return published != NULL;
+    if (received == nullptr) {
+        return published != nullptr;
     }
-    return published == NULL || rf_digest_member(published) != rf_digest_member(received);
+    return published == nullptr || rf_digest_member(published) != rf_digest_member(received);
 }
 
 bool rf_trackers_would_miss(struct rf_replica *replica, const struct rf_wire_watch_reply *page)
 {
     (void)pthread_mutex_lock(&replica->mutex);
-    const bool is_tracked = replica->trackers.first != NULL;
+    const bool is_tracked = replica->trackers.first != nullptr;
     (void)pthread_mutex_unlock(&replica->mutex);
     struct rf_wire_cursor changes = page->changes;
     struct rf_wire_member change;
@@ -131,7 +133,7 @@ int rf_tracker_new(struct rf_replica *replica, const char *id, struct regfast_tr
         return -errno;
     }
     struct regfast_tracker *tracker = malloc(sizeof(*tracker));
-    if (tracker == NULL) {
+    if (tracker == nullptr) {
         (void)close(fd);
         return -ENOMEM;
     }
@@ -140,7 +142,7 @@ int rf_tracker_new(struct rf_replica *replica, const char *id, struct regfast_tr
     strcpy(tracker->id, id);
     (void)pthread_mutex_lock(&replica->mutex); /* also keeps the writer from retiring the view */
     tracker->periods_count = replica->periods_count;
-    record(tracker, NULL, rf_replica_view(replica));
+    record(tracker, nullptr, rf_replica_view(replica));
     rf_list_append(&replica->trackers, &tracker->link);
     arm(tracker, rf_clock_ns());
     (void)pthread_mutex_unlock(&replica->mutex);
@@ -152,7 +154,7 @@ void regfast_tracker_free(struct regfast_tracker *tracker)
 {
     RF_DEFER_CANCELLATION();
     /* In a forked child the mutex may be locked for ever, and the descriptor closed and reused. */
-    if (tracker == NULL || tracker->process != getpid()) {
+    if (tracker == nullptr || tracker->process != getpid()) {
         return;
     }
     (void)pthread_mutex_lock(&tracker->replica->mutex);
@@ -165,7 +167,9 @@ void regfast_tracker_free(struct regfast_tracker *tracker)
 
 int regfast_tracker_fd(const struct regfast_tracker *tracker)
 {
-    return tracker == NULL ? -EINVAL : tracker->process != getpid() ? REGFAST_EFORKED : tracker->fd;
+    return tracker == nullptr             ? -EINVAL
+           : tracker->process != getpid() ? REGFAST_EFORKED
+                                          : tracker->fd;
 }
 
 static int take_news(struct regfast_tracker *tracker, uint64_t now_ns,
@@ -173,7 +177,7 @@ static int take_news(struct regfast_tracker *tracker, uint64_t now_ns,
 {
     const struct rf_replica *replica = tracker->replica;
     struct regfast_moves *moves = rf_moves_take(&tracker->moves);
-    if (moves == NULL) {
+    if (moves == nullptr) {
         return -ENOMEM;
     }
     moves->is_current = is_current(replica, now_ns);
@@ -189,7 +193,7 @@ static int take_news(struct regfast_tracker *tracker, uint64_t now_ns,
 int regfast_tracker_next(struct regfast_tracker *tracker, struct regfast_moves **ret_moves)
 {
     RF_DEFER_CANCELLATION();
-    if (tracker == NULL || ret_moves == NULL) {
+    if (tracker == nullptr || ret_moves == nullptr) {
         return -EINVAL;
     }
     if (tracker->process != getpid()) {

@@ -23,8 +23,8 @@ struct rf_shared_catalog {
 
 static void shared_unref(struct rf_shared_catalog *shared)
 {
-    RF_ASSERT(shared == NULL || shared->refs > 0);
-    if (shared != NULL && --shared->refs == 0) {
+    RF_ASSERT(shared == nullptr || shared->refs > 0);
+    if (shared != nullptr && --shared->refs == 0) {
         rf_catalog_free(shared->catalog);
         free(shared);
     }
@@ -32,7 +32,7 @@ static void shared_unref(struct rf_shared_catalog *shared)
 
 static void free_next(struct rf_weighted_ring *next)
 {
-    if (next != NULL) {
+    if (next != nullptr) {
         rf_weighted_ring_fini(next);
         free(next);
     }
@@ -53,16 +53,17 @@ int rf_view_next_ring(const struct rf_view *view, const struct rf_ring **ret_rin
 {
     _Atomic(struct rf_weighted_ring *) *shared = &((struct rf_view *)view)->next;
     struct rf_weighted_ring *next = atomic_load(shared);
-    if (next == NULL) {
-        struct rf_weighted_member *members = NULL;
+    if (next == nullptr) {
+        struct rf_weighted_member *members = nullptr;
         size_t count = 0;
         struct rf_weighted_ring *built = calloc(1, sizeof(*built));
-        int code = built == NULL ? -ENOMEM : rf_group_next_members(view->group, &members, &count);
+        int code =
+            built == nullptr ? -ENOMEM : rf_group_next_members(view->group, &members, &count);
         if (code == 0 && !fits(view, members, count)) {
             code = -ERANGE;
         }
         if (code == 0) {
-            code = rf_weighted_ring_init(view->spec, members, count, built, NULL);
+            code = rf_weighted_ring_init(view->spec, members, count, built, nullptr);
         }
         free(members);
         if (code == 0 && atomic_compare_exchange_strong(shared, &next, built)) {
@@ -92,7 +93,7 @@ static struct rf_view *allocate(size_t slots_count)
     const size_t line_size = alignof(struct rf_view);
     const size_t size = sizeof(struct rf_view) + slots_count * sizeof(struct rf_view_owner);
     struct rf_view *view = aligned_alloc(line_size, size);
-    if (view != NULL) {
+    if (view != nullptr) {
         struct rf_view_owner *owners = (struct rf_view_owner *)(view + 1);
         *view = (struct rf_view){
             .hazard = {.free = free_view},
@@ -106,7 +107,7 @@ static struct rf_view *allocate(size_t slots_count)
 struct rf_view *rf_view_new_unknown(void)
 {
     struct rf_view *view = allocate(0); /* RF_VIEW_UNKNOWN is 0 */
-    if (view != NULL) {
+    if (view != nullptr) {
         view->hazard.needs_slow_path = true;
     }
     return view;
@@ -130,14 +131,14 @@ static bool fill_owner(struct rf_view_owner *owner, const struct rf_member *memb
 static struct rf_shared_catalog *share(const struct rf_view_source *source)
 {
     struct rf_shared_catalog *shared = source->before->shared;
-    if (source->catalog != NULL) {
+    if (source->catalog != nullptr) {
         shared = malloc(sizeof(*shared));
-        if (shared == NULL) {
-            return NULL;
+        if (shared == nullptr) {
+            return nullptr;
         }
         *shared = (struct rf_shared_catalog){.catalog = source->catalog};
     }
-    RF_ASSERT(shared != NULL); /* the first commit always creates a catalog */
+    RF_ASSERT(shared != nullptr); /* the first commit always creates a catalog */
     shared->refs++;
     return shared;
 }
@@ -145,7 +146,7 @@ static struct rf_shared_catalog *share(const struct rf_view_source *source)
 /* Undoes share(), returning the catalog to the caller. */
 static void unshare(const struct rf_view_source *source, struct rf_shared_catalog *shared)
 {
-    if (shared != NULL && source->catalog != NULL) {
+    if (shared != nullptr && source->catalog != nullptr) {
         free(shared);
     } else {
         shared_unref(shared);
@@ -155,22 +156,22 @@ static void unshare(const struct rf_view_source *source, struct rf_shared_catalo
 int rf_view_new(const struct rf_view_source *source, struct rf_view **ret_view)
 {
     struct rf_shared_catalog *shared = share(source);
-    if (shared == NULL) {
+    if (shared == nullptr) {
         return -ENOMEM;
     }
     const struct rf_catalog *catalog = shared->catalog;
     const struct rf_group *group = rf_catalog_group(catalog, source->group, strlen(source->group));
-    const struct rf_ring *ring = group == NULL ? NULL : group->ring;
-    const size_t slots_count = ring == NULL ? 0 : rf_ring_slots_count(ring);
+    const struct rf_ring *ring = group == nullptr ? nullptr : group->ring;
+    const size_t slots_count = ring == nullptr ? 0 : rf_ring_slots_count(ring);
     struct rf_view *view = allocate(slots_count);
-    if (view == NULL) {
+    if (view == nullptr) {
         unshare(source, shared);
         return -ENOMEM;
     }
     bool is_short = true;
     for (size_t slot = 0; slot < slots_count; slot++) {
         struct rf_view_owner *owner = (struct rf_view_owner *)&view->owners[slot];
-        if (rf_group_slot(group, (uint16_t)slot) != NULL) {
+        if (rf_group_slot(group, (uint16_t)slot) != nullptr) {
             is_short &= fill_owner(owner, rf_group_slot(group, (uint16_t)slot));
         } else {
             memset(owner, 0, sizeof(*owner)); /* a free slot */
@@ -181,7 +182,7 @@ int rf_view_new(const struct rf_view_source *source, struct rf_view **ret_view)
     view->spec = catalog->default_spec; /* the placement of the only group */
     view->version = rf_wire_version_number(source->version);
     view->fencing_token = rf_wire_fencing_token(source->version);
-    view->kind = ring == NULL                                 ? RF_VIEW_EMPTY
+    view->kind = ring == nullptr                              ? RF_VIEW_EMPTY
                  : rf_ring_placement(ring) == RF_PLACEMENT_V2 ? RF_VIEW_V2
                                                               : RF_VIEW_OTHER;
     view->hazard.needs_slow_path = view->kind != RF_VIEW_V2 || !is_short;

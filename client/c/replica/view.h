@@ -64,7 +64,7 @@ static inline uint64_t rf_view_wire_version(const struct rf_view *view)
 
 static inline bool rf_view_has_next_weights(const struct rf_view *view)
 {
-    return view->group != NULL && view->group->next_weights_count > 0;
+    return view->group != nullptr && view->group->next_weights_count > 0;
 }
 
 /*

@@ -76,7 +76,7 @@ static struct victim victim_at(struct rf_member_table_group *group, size_t index
     struct victim victim = {.group = group, .index = index};
     if (index != OWN_RING) {
         const struct rf_group_block *without = group->current->without[index];
-        if (without != NULL) {
+        if (without != nullptr) {
             victim.size = without->without_size;
             victim.rank = required_rank(without->use, now_ns);
         }
@@ -96,8 +96,8 @@ static struct victim victim_at(struct rf_member_table_group *group, size_t index
 static bool find_victims(const struct rf_member_table *table, uint64_t rank, uint64_t now_ns,
                          struct victims *victims)
 {
-    for (struct rf_member_table_group *group = NULL;
-         (group = rf_groups_next(table, RF_GROUPS_CACHED, group)) != NULL;) {
+    for (struct rf_member_table_group *group = nullptr;
+         (group = rf_groups_next(table, RF_GROUPS_CACHED, group)) != nullptr;) {
         for (size_t i = 0; i <= OWN_RING; i++) {
             const struct victim victim = victim_at(group, i, now_ns);
             if (victim.size == 0 || victim.rank >= rank) {
@@ -125,19 +125,19 @@ static bool evict(struct rf_member_table *table, const struct victim *victim, ui
 {
     struct rf_member_table_group *group = victim->group;
     if (victim->rank < REQUIRED_RANK) {
-        return rf_v2_cache_replace(table, group, NULL);
+        return rf_v2_cache_replace(table, group, nullptr);
     }
     struct rf_group_block *next = rf_group_block_copy(group->current);
-    if (next == NULL) {
+    if (next == nullptr) {
         return false;
     }
     if (victim->index == OWN_RING) {
-        rf_group_block_set_ring(next, NULL, NULL);
+        rf_group_block_set_ring(next, nullptr, nullptr);
         group->wants_ring = group->needs_build = false;
         group->evicted_ns = now_ns;
     } else {
         rf_group_block_release(next->without[victim->index]);
-        next->without[victim->index] = NULL;
+        next->without[victim->index] = nullptr;
     }
     rf_ring_cache_install(table, group, next);
     return true;
@@ -155,7 +155,7 @@ static bool make_room(struct rf_member_table *table, size_t size, uint64_t rank,
         return true;
     }
     bool fits = false;
-    struct victims victims = {0};
+    struct victims victims = {};
     if (!find_victims(table, rank, now_ns, &victims) || victims.count == 0 ||
         (rank < REQUIRED_RANK && catalog->rings_size - victims.size + size > size_max)) {
         goto done;
@@ -212,12 +212,12 @@ void rf_eviction_count_rebuild(struct rf_member_table *table, struct rf_member_t
 
 static void drop_idle(struct rf_member_table *table, uint64_t now_ns)
 {
-    struct rf_member_table_group *next = rf_groups_next(table, RF_GROUPS_OPTIONAL, NULL);
-    for (struct rf_member_table_group *group; (group = next) != NULL;) {
+    struct rf_member_table_group *next = rf_groups_next(table, RF_GROUPS_OPTIONAL, nullptr);
+    for (struct rf_member_table_group *group; (group = next) != nullptr;) {
         next = rf_groups_next(table, RF_GROUPS_OPTIONAL, group);
         if (victim_at(group, OWN_RING, now_ns).rank < IDLE_RANK &&
             now_ns >= group->use->built_ns + SHARES_KEPT_MS * RF_MS) {
-            (void)rf_v2_cache_replace(table, group, NULL); /* or in the next sweep */
+            (void)rf_v2_cache_replace(table, group, nullptr); /* or in the next sweep */
         }
     }
 }

@@ -52,7 +52,7 @@ bool rf_ring_cache_defer(struct rf_member_table *table, struct rf_member_table_g
         return false;
     }
     const bool is_deferred =
-        !rf_ring_cache_has_budget(table) && rf_ring_cache_ring_block(group->current) != NULL;
+        !rf_ring_cache_has_budget(table) && rf_ring_cache_ring_block(group->current) != nullptr;
     const uint64_t overdue_at_ns = table->round_start_ns + RF_OVERDUE_MS * RF_MS;
     if (!group->use->is_deferred) {
         group->overdue_at_ns = overdue_at_ns;
@@ -80,19 +80,19 @@ static int patch_ring(struct rf_member_table *table, const struct rf_group *from
 int rf_ring_cache_derive(struct rf_member_table *table, struct rf_member_table_group *group,
                          struct rf_group_block *from, struct rf_group_block *next)
 {
-    struct rf_group_ring *ring = NULL;
-    int code = from != NULL ? patch_ring(table, &from->group, &next->group, &ring) : -EAGAIN;
+    struct rf_group_ring *ring = nullptr;
+    int code = from != nullptr ? patch_ring(table, &from->group, &next->group, &ring) : -EAGAIN;
     const bool wants_build = code == 0 ? rf_ring_wants_rebuild(ring->ring) : code == -EAGAIN;
     if (wants_build && !is_large(table, next)) {
         rf_group_ring_release(ring);
-        ring = NULL;
-        code = rf_group_ring_build(from != NULL ? &from->group : NULL, &next->group, &ring);
+        ring = nullptr;
+        code = rf_group_ring_build(from != nullptr ? &from->group : nullptr, &next->group, &ring);
         table->round_work += code == 0 ? rf_ring_points_count(ring->ring) : 0;
     } else if (wants_build &&
-               (ring != NULL || from == NULL || rf_ring_can_patch(from->group.ring))) {
+               (ring != nullptr || from == nullptr || rf_ring_can_patch(from->group.ring))) {
         rf_ring_cache_need_build(table, group);
     }
-    rf_group_block_set_ring(next, ring, ring == NULL ? rf_group_block_retain(from) : NULL);
+    rf_group_block_set_ring(next, ring, ring == nullptr ? rf_group_block_retain(from) : nullptr);
     if (code != -ENOMEM) {
         return 0;
     }
@@ -104,18 +104,18 @@ int rf_ring_cache_follow(struct rf_member_table *table, struct rf_member_table_g
                          struct rf_group_block *next)
 {
     for (size_t i = 0; i < RF_GROUP_WITHOUT_MAX; i++) {
-        if (next->without[i] != NULL &&
+        if (next->without[i] != nullptr &&
             !rf_eviction_awaits_first_use(next->without[i]->use, rf_clock_ns())) {
             rf_group_block_release(next->without[i]); /* it is outdated */
-            next->without[i] = NULL;
+            next->without[i] = nullptr;
         }
     }
     if (rf_block_is_v2(next) && next->group.in_ring_count > 0) {
         return rf_v2_cache_derive(table, group, group->current, next);
     }
     struct rf_group_block *from = rf_ring_cache_ring_block(group->current);
-    if (next->group.in_ring_count == 0 || (from == NULL && table->caches_rings)) {
-        rf_group_block_set_ring(next, NULL, NULL);
+    if (next->group.in_ring_count == 0 || (from == nullptr && table->caches_rings)) {
+        rf_group_block_set_ring(next, nullptr, nullptr);
         return 0;
     }
     if (from != group->current && group->needs_build) { /* it stays behind until the job ends */
@@ -138,15 +138,15 @@ bool rf_ring_cache_needs_without(const struct rf_member_table *table,
                                  const struct rf_member_table_group *group, uint64_t hash,
                                  const struct rf_member **ret_excluded)
 {
-    if (hash == 0 || group->current == NULL) {
+    if (hash == 0 || group->current == nullptr) {
         return false;
     }
-    const struct rf_member *excluded = NULL;
+    const struct rf_member *excluded = nullptr;
     if (hash != rf_member_hash(table->catalog->hash_seed, group->name, rf_slice_text(""))) {
         const struct rf_hash_table_link *link = rf_hash_table_find(&table->entries, hash);
         const struct rf_member_table_entry *entry =
-            link == NULL ? NULL : RF_CONTAINER(link, struct rf_member_table_entry, by_name);
-        if (entry == NULL || entry->group != group ||
+            link == nullptr ? nullptr : RF_CONTAINER(link, struct rf_member_table_entry, by_name);
+        if (entry == nullptr || entry->group != group ||
             !rf_member_state_is_running(entry->record->state)) {
             return false;
         }
@@ -155,7 +155,7 @@ bool rf_ring_cache_needs_without(const struct rf_member_table *table,
     *ret_excluded = excluded;
     const struct rf_group *cached =
         rf_group_without(&group->current->group, rf_slice_text(rf_record_id(excluded)));
-    return cached == NULL || cached->version < group->current->group.version;
+    return cached == nullptr || cached->version < group->current->group.version;
 }
 
 /* Returns whether a request needs no work. */
@@ -163,7 +163,7 @@ static bool take_request(struct rf_member_table *table, struct rf_member_table_g
                          uint64_t now_ns)
 {
     const struct rf_group_block *block = group->current;
-    const bool has_members = block != NULL && block->group.in_ring_count > 0;
+    const bool has_members = block != nullptr && block->group.in_ring_count > 0;
     const bool is_ring_wanted = atomic_exchange(&group->use->is_ring_wanted, false);
     const bool is_table_wanted = atomic_exchange(&group->use->is_table_wanted, false);
     bool is_answered = is_ring_wanted && (!has_members || rf_ring_has_shares(block->group.ring));
@@ -191,11 +191,12 @@ static bool take_request(struct rf_member_table *table, struct rf_member_table_g
 static bool take_requests(struct rf_member_table *table, uint64_t now_ns)
 {
     bool is_answered = false;
-    for (struct rf_ring_use *next = atomic_exchange(&table->requests.top, NULL); next != NULL;) {
+    for (struct rf_ring_use *next = atomic_exchange(&table->requests.top, nullptr);
+         next != nullptr;) {
         struct rf_ring_use *use = next;
         next = use->next;
         atomic_store(&use->is_queued, false);
-        is_answered |= use->group == NULL || take_request(table, use->group, now_ns);
+        is_answered |= use->group == nullptr || take_request(table, use->group, now_ns);
         if (use->refs == 0) {
             free(use);
         }
@@ -236,27 +237,27 @@ static bool update_ring(struct rf_member_table *table, struct rf_member_table_gr
         return !rf_v2_cache_needs_patch(group->current);
     }
     struct rf_group_block *from = rf_ring_cache_ring_block(group->current);
-    const bool is_current = from != NULL && from == group->current;
+    const bool is_current = from != nullptr && from == group->current;
     if (is_current ? !rf_ring_has_overlay(from->group.ring)
                    : !group->wants_ring || group->needs_build) {
         return true;
     }
-    if (from != NULL
+    if (from != nullptr
             ? !rf_ring_can_patch(from->group.ring)
             : !is_large(table, group->current) && !admit_small(table, group, now_ns, points_left)) {
         return false;
     }
     struct rf_group_block *next = rf_group_block_copy(group->current);
-    if (next == NULL || rf_ring_cache_derive(table, group, from, next) < 0) {
+    if (next == nullptr || rf_ring_cache_derive(table, group, from, next) < 0) {
         rf_group_block_release(next);
         rf_ring_cache_fail(table, group, group->current);
         return false;
     }
-    if (next->ring == NULL) { /* a job is due */
+    if (next->ring == nullptr) { /* a job is due */
         rf_group_block_release(next);
         return true;
     }
-    if (from == NULL) {
+    if (from == nullptr) {
         rf_ring_cache_mark_built(table, group->use, now_ns);
     }
     rf_ring_cache_install(table, group, next);
@@ -267,9 +268,9 @@ struct rf_ring_progress rf_member_table_update_rings(struct rf_member_table *tab
 {
     struct rf_ring_progress progress = {.is_answered = take_requests(table, now_ns)};
     uint64_t points_left = table->job_awaits_room ? 0 : table->large_points;
-    struct rf_member_table_group *next = rf_groups_next(table, RF_GROUPS_RING_DUE, NULL);
+    struct rf_member_table_group *next = rf_groups_next(table, RF_GROUPS_RING_DUE, nullptr);
     table->round_work = 0;
-    while (next != NULL && rf_ring_cache_has_budget(table)) {
+    while (next != nullptr && rf_ring_cache_has_budget(table)) {
         struct rf_member_table_group *group = next;
         next = rf_groups_next(table, RF_GROUPS_RING_DUE, group);
         const uint64_t work_before = table->round_work;
@@ -281,10 +282,10 @@ struct rf_ring_progress rf_member_table_update_rings(struct rf_member_table *tab
             rf_groups_add(table, RF_GROUPS_RING_DUE, group);
         }
     }
-    progress.has_more = next != NULL;
+    progress.has_more = next != nullptr;
     progress.is_waiting = !rf_eviction_trim(table, now_ns) ||
-                          table->queues[RF_GROUPS_RING_DUE].first != NULL ||
-                          (table->jobs[RF_RING_NORMAL] == NULL && table->tasks.first != NULL);
+                          table->queues[RF_GROUPS_RING_DUE].first != nullptr ||
+                          (table->jobs[RF_RING_NORMAL] == nullptr && table->tasks.first != nullptr);
     progress.is_changed = table->has_unversioned_changes;
     return progress;
 }

@@ -55,7 +55,7 @@ static uint64_t new_table_size(const struct rf_ring_task *task)
 {
     const struct rf_member_table_group *group = task->group;
     const struct rf_group_block *block = group->current;
-    if (block == NULL) { /* the group has lost its members, so the task is no longer due */
+    if (block == nullptr) { /* the group has lost its members, so the task is no longer due */
         return 0;
     }
     if (!rf_block_is_v2(block)) {
@@ -72,7 +72,7 @@ static uint64_t new_table_size(const struct rf_ring_task *task)
 static bool conflicts(const struct rf_ring_task *task, const struct rf_ring_job *job)
 {
     const bool is_same_task =
-        job->source->use == task->group->use && is_build(task) == (job->without == NULL);
+        job->source->use == task->group->use && is_build(task) == (job->without == nullptr);
     return is_same_task || job->priority == priority_of(task);
 }
 
@@ -81,10 +81,10 @@ static bool must_wait(const struct rf_member_table *table, const struct rf_ring_
     uint64_t building_size = 0;
     for (size_t i = 0; i < RF_RING_PRIORITIES_COUNT; i++) {
         const struct rf_ring_job *job = table->jobs[i];
-        if (job != NULL && conflicts(task, job)) {
+        if (job != nullptr && conflicts(task, job)) {
             return true;
         }
-        building_size += job != NULL ? job->table_size : 0;
+        building_size += job != nullptr ? job->table_size : 0;
     }
     /* Several tables are built together only if all fit beside the cached ones. */
     const uint64_t size = new_table_size(task);
@@ -117,7 +117,7 @@ static bool has_room(struct rf_member_table *table, const struct rf_ring_task *t
                      uint64_t now_ns)
 {
     const struct rf_group_block *block = task->group->current;
-    if (is_build(task) && (rf_block_is_v2(block) || rf_ring_cache_ring_block(block) != NULL)) {
+    if (is_build(task) && (rf_block_is_v2(block) || rf_ring_cache_ring_block(block) != nullptr)) {
         return true; /* it was admitted, or it replaces a ring */
     }
     return rf_eviction_make_room(table, task->group, now_ns) && !table->has_unversioned_changes;
@@ -130,16 +130,16 @@ static struct rf_ring_job *job_new(const struct rf_member_table *table,
 {
     const struct rf_member_table_group *group = task->group;
     struct rf_ring_job *job = calloc(1, sizeof(*job));
-    if (job == NULL) {
-        return NULL;
+    if (job == nullptr) {
+        return nullptr;
     }
     job->priority = priority_of(task);
     job->table_size = new_table_size(task);
     job->source = rf_group_block_copy(group->current);
-    if (job->source == NULL) {
+    if (job->source == nullptr) {
         goto fail;
     }
-    rf_group_block_set_ring(job->source, NULL, NULL); /* an old ring would block patches */
+    rf_group_block_set_ring(job->source, nullptr, nullptr); /* an old ring would block patches */
     if (job->priority == RF_RING_PATCH) {
         job->base = rf_group_block_retain(rf_v2_cache_block(group->current));
         job->patch = rf_group_patch_begin(&job->base->group, &job->source->group);
@@ -148,63 +148,63 @@ static struct rf_ring_job *job_new(const struct rf_member_table *table,
     if (is_build(task)) {
         const bool is_v2 = rf_block_is_v2(job->source);
         job->with_table = !is_v2 || group->wants_table;
-        group->use->building = is_v2 ? NULL : &job->source->group;
+        group->use->building = is_v2 ? nullptr : &job->source->group;
         return job;
     }
     job->without = rf_without_new(table, group, &job->source->group, excluded);
-    if (job->without == NULL) {
+    if (job->without == nullptr) {
         goto fail;
     }
     return job;
 
 fail:
     job_free(job);
-    return NULL;
+    return nullptr;
 }
 
 struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now_ns)
 {
     table->job_awaits_room = false;
     struct rf_ring_task *next = RF_LIST_FIRST(&table->tasks, struct rf_ring_task, link);
-    for (struct rf_ring_task *task; (task = next) != NULL;) {
+    for (struct rf_ring_task *task; (task = next) != nullptr;) {
         next = RF_LIST_NEXT(task, struct rf_ring_task, link);
         if (must_wait(table, task)) {
             continue;
         }
-        const struct rf_member *excluded = NULL;
+        const struct rf_member *excluded = nullptr;
         if (!is_due(table, task, now_ns, &excluded)) {
             rf_list_remove(&table->tasks, &task->link);
             continue;
         }
         if (!has_room(table, task, now_ns)) {
             table->job_awaits_room = true; /* later tasks wait too, or they could take that room */
-            return NULL;
+            return nullptr;
         }
         rf_ring_cache_count_waits(table, now_ns);
         struct rf_ring_job **running = &table->jobs[priority_of(task)];
         *running = job_new(table, task, excluded);
-        if (*running == NULL && is_build(task)) {
+        if (*running == nullptr && is_build(task)) {
             rf_ring_cache_fail(table, task->group, task->group->current);
         }
         return *running;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- a job ---- */
 
 void rf_ring_job_run(struct rf_ring_job *job)
 {
-    if (job->without != NULL) {
+    if (job->without != nullptr) {
         job->code = rf_without_compute(job->without);
-    } else if (job->base != NULL) {
+    } else if (job->base != nullptr) {
         rf_group_patch_run(&job->patch);
     } else if (job->with_table) {
-        job->code = rf_group_ring_build(NULL, &job->source->group, &job->ring);
+        job->code = rf_group_ring_build(nullptr, &job->source->group, &job->ring);
     } else {
-        job->code = rf_group_ring_derive(NULL, &job->source->group, &job->ring);
+        job->code = rf_group_ring_derive(nullptr, &job->source->group, &job->ring);
         if (job->code == 0) {
-            job->code = rf_ring_add_shares(job->ring->ring, NULL);
+            job->code = rf_ring_add_shares(job->ring->ring, nullptr);
         }
     }
 }
@@ -214,12 +214,12 @@ static void use_ring(struct rf_member_table *table, struct rf_member_table_group
                      struct rf_ring_job *job, struct rf_group_block *next, uint64_t now_ns)
 {
     const struct rf_group_block *old = rf_ring_cache_ring_block(next);
-    rf_group_block_set_ring(job->source, job->ring, NULL);
-    job->ring = NULL;
+    rf_group_block_set_ring(job->source, job->ring, nullptr);
+    job->ring = nullptr;
     group->needs_build = false;
     group->job_wait_ns = 0;
     rf_groups_remove(table, RF_GROUPS_RING_FAILED, group);
-    if (old == NULL && job->base == NULL) {
+    if (old == nullptr && job->base == nullptr) {
         rf_ring_cache_mark_built(table, group->use, now_ns);
     }
     if (rf_block_is_v2(next)) {
@@ -231,34 +231,34 @@ static void use_ring(struct rf_member_table *table, struct rf_member_table_group
     }
     /* Without memory, it is tried again. */
     (void)rf_ring_cache_derive(table, group, job->source, next);
-    if (next->ring == NULL && group->answered_version > job->source->group.version) {
+    if (next->ring == nullptr && group->answered_version > job->source->group.version) {
         /* Lookups must not go back in time. */
         struct rf_group_block *newer = rf_ring_cache_ring_block(group->current);
-        rf_group_block_set_ring(next, NULL, rf_group_block_retain(newer));
+        rf_group_block_set_ring(next, nullptr, rf_group_block_retain(newer));
     }
 }
 
 static int use_result(struct rf_member_table *table, struct rf_member_table_group *group,
                       struct rf_ring_job *job, uint64_t now_ns, struct rf_error *err)
 {
-    if (job->without == NULL &&
+    if (job->without == nullptr &&
         (!group->needs_build || rf_block_is_v2(group->current) != rf_block_is_v2(job->source))) {
         return 0; /* the ring is no longer wanted */
     }
-    if (job->base != NULL && job->base != rf_v2_cache_block(group->current)) {
+    if (job->base != nullptr && job->base != rf_v2_cache_block(group->current)) {
         return 0; /* the table was evicted during the patch */
     }
-    struct rf_ring_task *task = job->without != NULL ? &group->without_task : &group->build_task;
+    struct rf_ring_task *task = job->without != nullptr ? &group->without_task : &group->build_task;
     rf_list_set(&table->tasks, &task->link, false);
     rf_list_append(&table->tasks, &task->link); /* its next job, if any, is last */
-    struct rf_group_block *next = job->code == 0 ? rf_group_block_copy(group->current) : NULL;
-    if (next == NULL) {
-        if (job->without == NULL) {
+    struct rf_group_block *next = job->code == 0 ? rf_group_block_copy(group->current) : nullptr;
+    if (next == nullptr) {
+        if (job->without == nullptr) {
             rf_ring_cache_fail(table, group, group->current);
         }
         return rf_error_set(err, -ENOMEM, "ring of group '%s': out of memory", group->name);
     }
-    if (job->without != NULL) {
+    if (job->without != nullptr) {
         rf_without_store(table, job->without, next, now_ns);
     } else {
         use_ring(table, group, job, next, now_ns);
@@ -272,16 +272,16 @@ int rf_ring_job_end(struct rf_member_table *table, struct rf_ring_job *job, uint
 {
     RF_ASSERT(table->jobs[job->priority] == job);
     rf_ring_cache_count_waits(table, now_ns);
-    table->jobs[job->priority] = NULL;
+    table->jobs[job->priority] = nullptr;
     struct rf_ring_use *use = job->source->use;
-    if (job->without == NULL) {
-        use->building = NULL;
+    if (job->without == nullptr) {
+        use->building = nullptr;
     }
-    if (job->base != NULL && rf_group_patch_end(&job->patch, &job->ring) < 0) {
-        job->ring = NULL;
+    if (job->base != nullptr && rf_group_patch_end(&job->patch, &job->ring) < 0) {
+        job->ring = nullptr;
     }
     int code = 0;
-    if (use->group != NULL && use->group->current != NULL) {
+    if (use->group != nullptr && use->group->current != nullptr) {
         code = use_result(table, use->group, job, now_ns, err);
     }
     job_free(job);

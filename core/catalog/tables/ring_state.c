@@ -8,21 +8,21 @@
 struct rf_group_block *rf_ring_cache_ring_block(const struct rf_group_block *block)
 {
     const struct rf_group *group =
-        block != NULL && !rf_block_is_v2(block) ? rf_group_for_lookups(&block->group) : NULL;
-    return group != NULL && group->ring != NULL ? rf_group_block_of(group) : NULL;
+        block != nullptr && !rf_block_is_v2(block) ? rf_group_for_lookups(&block->group) : nullptr;
+    return group != nullptr && group->ring != nullptr ? rf_group_block_of(group) : nullptr;
 }
 
 struct rf_group_block *rf_v2_cache_block(const struct rf_group_block *block)
 {
     const struct rf_group *group =
-        rf_block_is_v2(block) ? rf_group_for_shares(&block->group) : NULL;
-    return group != NULL && rf_ring_has_shares(group->ring) ? rf_group_block_of(group) : NULL;
+        rf_block_is_v2(block) ? rf_group_for_shares(&block->group) : nullptr;
+    return group != nullptr && rf_ring_has_shares(group->ring) ? rf_group_block_of(group) : nullptr;
 }
 
 size_t rf_v2_cache_size(const struct rf_group_block *block)
 {
     const struct rf_group_block *cached = rf_v2_cache_block(block);
-    return cached != NULL && rf_ring_has_table(cached->group.ring)
+    return cached != nullptr && rf_ring_has_table(cached->group.ring)
                ? rf_ring_size(cached->group.ring)
                : 0;
 }
@@ -30,13 +30,13 @@ size_t rf_v2_cache_size(const struct rf_group_block *block)
 bool rf_v2_cache_needs_patch(const struct rf_group_block *block)
 {
     return rf_v2_cache_size(block) > 0 &&
-           (block->group.previous != NULL || rf_ring_has_overlay(block->group.ring));
+           (block->group.previous != nullptr || rf_ring_has_overlay(block->group.ring));
 }
 
 size_t rf_ring_cache_own_size(const struct rf_group_block *block)
 {
     const struct rf_group_block *ringed = rf_ring_cache_ring_block(block);
-    return ringed != NULL ? ringed->ring->size : rf_v2_cache_size(block);
+    return ringed != nullptr ? ringed->ring->size : rf_v2_cache_size(block);
 }
 
 void rf_ring_cache_queue_task(struct rf_member_table *table, struct rf_member_table_group *group,
@@ -55,15 +55,15 @@ void rf_ring_cache_need_build(struct rf_member_table *table, struct rf_member_ta
 static size_t size_of(const struct rf_group_block *block)
 {
     size_t size = rf_ring_cache_own_size(block);
-    for (size_t i = 0; block != NULL && i < RF_GROUP_WITHOUT_MAX; i++) {
-        size += block->without[i] != NULL ? block->without[i]->without_size : 0;
+    for (size_t i = 0; block != nullptr && i < RF_GROUP_WITHOUT_MAX; i++) {
+        size += block->without[i] != nullptr ? block->without[i]->without_size : 0;
     }
     return size;
 }
 
 static bool is_lagging(const struct rf_group_block *block)
 {
-    return block != NULL && rf_group_for_lookups(&block->group) != &block->group;
+    return block != nullptr && rf_group_for_lookups(&block->group) != &block->group;
 }
 
 void rf_ring_cache_fail(struct rf_member_table *table, struct rf_member_table_group *group,
@@ -81,12 +81,12 @@ void rf_ring_cache_count_waits(struct rf_member_table *table, uint64_t now_ns)
     }
     const uint64_t elapsed_ns = now_ns - table->waits_counted_ns;
     table->waits_counted_ns = now_ns;
-    if (table->jobs[RF_RING_NORMAL] == NULL) {
+    if (table->jobs[RF_RING_NORMAL] == nullptr) {
         return;
     }
     RF_LIST_EACH(task, &table->tasks, struct rf_ring_task, link) {
         struct rf_member_table_group *group = task->group;
-        const bool is_queued = task == &group->build_task && group->use->building == NULL;
+        const bool is_queued = task == &group->build_task && group->use->building == nullptr;
         if (is_queued && is_lagging(group->current)) {
             group->job_wait_ns += elapsed_ns;
         }
@@ -96,7 +96,7 @@ void rf_ring_cache_count_waits(struct rf_member_table *table, uint64_t now_ns)
 bool rf_ring_cache_is_overdue(const struct rf_member_table *table,
                               const struct rf_member_table_group *group)
 {
-    if (group->use != NULL && group->use->is_deferred &&
+    if (group->use != nullptr && group->use->is_deferred &&
         table->round_start_ns >= group->overdue_at_ns) {
         return true;
     }
@@ -117,7 +117,7 @@ void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table
         rf_groups_remove(table, RF_GROUPS_RING_FAILED, group);
         group->job_wait_ns = 0;
     }
-    if (block != NULL) {
+    if (block != nullptr) {
         block->group.is_overdue = rf_ring_cache_is_overdue(table, group);
     }
     const bool is_v2 = rf_block_is_v2(block);
@@ -128,17 +128,17 @@ void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table
     rf_groups_add(table, RF_GROUPS_UNPUBLISHED, group);
     rf_list_set(&table->queues[RF_GROUPS_CACHED], &group->links[RF_GROUPS_CACHED], size > 0);
     const bool is_optional =
-        is_v2 && (rf_v2_cache_size(block) > 0 || block->group.previous != NULL);
+        is_v2 && (rf_v2_cache_size(block) > 0 || block->group.previous != nullptr);
     rf_list_set(&table->queues[RF_GROUPS_OPTIONAL], &group->links[RF_GROUPS_OPTIONAL], is_optional);
-    if (block != NULL &&
+    if (block != nullptr &&
         (is_v2 || block->group.in_ring_count == 0 || rf_ring_cache_ring_block(block))) {
         group->answered_version = rf_group_for_lookups(&block->group)->version;
     }
-    if (block == NULL || block->group.in_ring_count == 0 || changes_kind) {
+    if (block == nullptr || block->group.in_ring_count == 0 || changes_kind) {
         group->wants_ring = group->wants_table = group->needs_build = false;
-    } else if (is_v2                 ? rf_v2_cache_needs_patch(block)
-               : block->ring != NULL ? rf_ring_has_overlay(block->group.ring)
-                                     : group->wants_ring) {
+    } else if (is_v2                    ? rf_v2_cache_needs_patch(block)
+               : block->ring != nullptr ? rf_ring_has_overlay(block->group.ring)
+                                        : group->wants_ring) {
         rf_groups_add(table, RF_GROUPS_RING_DUE, group);
     }
 }

@@ -19,15 +19,15 @@ struct rf_table_steps {
 /* Returns NULL unless the patch is complete. */
 static struct rf_group_ring *end_patch(struct rf_table_steps *steps)
 {
-    struct rf_group_ring *ring = NULL;
+    struct rf_group_ring *ring = nullptr;
     steps->is_patching = false;
-    return rf_group_patch_end(&steps->patch, &ring) == 0 ? ring : NULL;
+    return rf_group_patch_end(&steps->patch, &ring) == 0 ? ring : nullptr;
 }
 
 void rf_table_steps_cancel(struct rf_member_table_group *group)
 {
     struct rf_table_steps *steps = group->steps;
-    if (steps == NULL) {
+    if (steps == nullptr) {
         return;
     }
     if (steps->is_patching) {
@@ -36,24 +36,24 @@ void rf_table_steps_cancel(struct rf_member_table_group *group)
     rf_ring_builder_free(steps->builder);
     rf_group_block_release(steps->source);
     free(steps);
-    group->steps = NULL;
+    group->steps = nullptr;
 }
 
 /* Returns false if out of memory, or if the ring is too large for a table. */
 static bool begin(struct rf_member_table_group *group)
 {
     struct rf_table_steps *steps = calloc(1, sizeof(*steps));
-    if (steps == NULL) {
+    if (steps == nullptr) {
         return false;
     }
     group->steps = steps;
     steps->source = rf_group_block_copy(group->current);
-    if (steps->source == NULL) {
+    if (steps->source == nullptr) {
         return false;
     }
     const struct rf_group *cached = rf_group_for_shares(&steps->source->group);
     if (!rf_ring_has_table(cached->ring)) {
-        return rf_ring_builder_new(steps->source->group.ring, &steps->builder, NULL) == 0;
+        return rf_ring_builder_new(steps->source->group.ring, &steps->builder, nullptr) == 0;
     }
     steps->patch = rf_group_patch_begin(cached, &steps->source->group);
     steps->is_patching = true;
@@ -65,24 +65,24 @@ static bool advance(struct rf_table_steps *steps, struct rf_group_ring **ret_rin
 {
     if (steps->is_patching) {
         const bool is_done = rf_group_patch_step(&steps->patch, RF_STEP_WORK);
-        *ret_ring = is_done ? end_patch(steps) : NULL;
+        *ret_ring = is_done ? end_patch(steps) : nullptr;
         return is_done;
     }
-    struct rf_ring *built = NULL;
-    const int code = rf_ring_builder_step(steps->builder, RF_STEP_WORK, &built, NULL);
-    *ret_ring = code == 0 ? rf_group_ring_adopt(&steps->source->group, built) : NULL;
+    struct rf_ring *built = nullptr;
+    const int code = rf_ring_builder_step(steps->builder, RF_STEP_WORK, &built, nullptr);
+    *ret_ring = code == 0 ? rf_group_ring_adopt(&steps->source->group, built) : nullptr;
     return code != -EINPROGRESS;
 }
 
 bool rf_table_steps_take(struct rf_member_table_group *group, struct rf_group_block **ret_block)
 {
-    if (group->steps == NULL && !begin(group)) {
+    if (group->steps == nullptr && !begin(group)) {
         return true;
     }
-    struct rf_group_ring *ring = NULL;
+    struct rf_group_ring *ring = nullptr;
     const bool is_done = advance(group->steps, &ring);
-    if (ring != NULL) {
-        rf_group_block_set_ring(group->steps->source, ring, NULL);
+    if (ring != nullptr) {
+        rf_group_block_set_ring(group->steps->source, ring, nullptr);
         *ret_block = group->steps->source;
     }
     return is_done;

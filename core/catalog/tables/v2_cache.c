@@ -43,7 +43,7 @@ static enum patch_outcome patch_table(struct rf_member_table *table, const struc
     }
     table->round_work +=
         patch.work; /* even the beginning of a large patch is enough for one round */
-    struct rf_group_ring *ring = NULL;
+    struct rf_group_ring *ring = nullptr;
     const int code = rf_group_patch_end(&patch, &ring);
     if (code == -EINPROGRESS) {
         return PATCH_NEEDS_JOB;
@@ -62,7 +62,7 @@ int rf_v2_cache_derive(struct rf_member_table *table, struct rf_member_table_gro
 {
     struct rf_group_block *cached = rf_v2_cache_block(from);
     const struct rf_group_block *base = group->current;
-    struct rf_group_ring *ring = NULL;
+    struct rf_group_ring *ring = nullptr;
     bool keeps_cached = false;
     bool needs_job = false;
     if (rf_v2_cache_size(cached) > 0) {
@@ -71,20 +71,20 @@ int rf_v2_cache_derive(struct rf_member_table *table, struct rf_member_table_gro
                                : patch_table(table, &cached->group, &next->group, &ring);
         needs_job = outcome == PATCH_NEEDS_JOB;
         keeps_cached = needs_job || outcome == PATCH_WAITS;
-    } else if (cached != NULL) {
+    } else if (cached != nullptr) {
         base = cached->group.digest == next->group.digest ? cached : base;
         keeps_cached = true;
     }
-    const bool has_base = rf_block_is_v2(base) && base->ring != NULL;
-    if (ring == NULL &&
-        rf_group_ring_derive(has_base ? &base->group : NULL, &next->group, &ring) < 0) {
+    const bool has_base = rf_block_is_v2(base) && base->ring != nullptr;
+    if (ring == nullptr &&
+        rf_group_ring_derive(has_base ? &base->group : nullptr, &next->group, &ring) < 0) {
         return -ENOMEM;
     }
     if (needs_job) {
         rf_ring_cache_need_build(table, group);
     }
     keeps_cached &= !rf_ring_has_shares(ring->ring);
-    rf_group_block_set_ring(next, ring, keeps_cached ? rf_group_block_retain(cached) : NULL);
+    rf_group_block_set_ring(next, ring, keeps_cached ? rf_group_block_retain(cached) : nullptr);
     return 0;
 }
 
@@ -92,7 +92,7 @@ bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_g
                          struct rf_group_block *from)
 {
     struct rf_group_block *next = rf_group_block_copy(group->current);
-    if (next == NULL || rf_v2_cache_derive(table, group, from, next) < 0) {
+    if (next == nullptr || rf_v2_cache_derive(table, group, from, next) < 0) {
         rf_group_block_release(next);
         return false;
     }
@@ -105,7 +105,7 @@ bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_g
 void rf_member_table_request_table(struct rf_member_table *table, const char *name)
 {
     struct rf_member_table_group *group = rf_member_table_find_group(table, name);
-    if (group != NULL && rf_block_is_v2(group->current) && group->current->ring != NULL &&
+    if (group != nullptr && rf_block_is_v2(group->current) && group->current->ring != nullptr &&
         rf_v2_cache_size(group->current) == 0) {
         group->needs_build = true;
     }
@@ -114,7 +114,7 @@ void rf_member_table_request_table(struct rf_member_table *table, const char *na
 bool rf_member_table_has_steps(const struct rf_member_table *table, const char *name)
 {
     const struct rf_member_table_group *group = rf_member_table_find_group(table, name);
-    return group != NULL && (group->needs_build || group->steps != NULL);
+    return group != nullptr && (group->needs_build || group->steps != nullptr);
 }
 
 void rf_member_table_step(struct rf_member_table *table, const char *name)
@@ -124,7 +124,7 @@ void rf_member_table_step(struct rf_member_table *table, const char *name)
         rf_table_steps_cancel(group);
         return;
     }
-    struct rf_group_block *result = NULL;
+    struct rf_group_block *result = nullptr;
     if (!rf_table_steps_take(group, &result)) {
         return;
     }

@@ -25,19 +25,19 @@ struct rf_without *rf_without_new(const struct rf_member_table *table,
                                   const struct rf_member_table_group *group,
                                   const struct rf_group *version, const struct rf_member *excluded)
 {
-    const size_t count = excluded != NULL ? group->totals.members_count : 0;
+    const size_t count = excluded != nullptr ? group->totals.members_count : 0;
     struct rf_without *without = malloc(sizeof(*without) + count * sizeof(void *));
-    if (without == NULL) {
-        return NULL;
+    if (without == nullptr) {
+        return nullptr;
     }
     *without = (struct rf_without){
         .group = version,
         .excluded = excluded,
-        .default_spec = excluded != NULL ? table->catalog->default_spec : version->spec,
+        .default_spec = excluded != nullptr ? table->catalog->default_spec : version->spec,
         .size_max = table->catalog->rings_size_max,
         .panic_threshold = table->catalog->panic_threshold,
     };
-    if (excluded == NULL) {
+    if (excluded == nullptr) {
         return without;
     }
     RF_LIST_EACH(entry, &group->running, struct rf_member_table_entry, in_group) {
@@ -51,7 +51,7 @@ struct rf_without *rf_without_new(const struct rf_member_table *table,
 
 void rf_without_free(struct rf_without *without)
 {
-    if (without == NULL) {
+    if (without == nullptr) {
         return;
     }
     for (size_t i = 0; i < without->records_count; i++) {
@@ -69,7 +69,7 @@ static int put_remaining(const struct rf_without *without, struct rf_member_tabl
     int code = 0;
     for (size_t i = 0; code >= 0 && i < without->records_count; i++) {
         *size += rf_record_size(without->records[i]);
-        code = rf_member_table_put_record(table, 0, without->records[i], NULL);
+        code = rf_member_table_put_record(table, 0, without->records[i], nullptr);
     }
     return code;
 }
@@ -77,7 +77,7 @@ static int put_remaining(const struct rf_without *without, struct rf_member_tabl
 static int put_next(const struct rf_without *without, struct rf_member_table *table, size_t *size)
 {
     const struct rf_group *group = without->group;
-    struct rf_weighted_member *next = NULL;
+    struct rf_weighted_member *next = nullptr;
     size_t count = 0;
     int code = rf_group_next_members(group, &next, &count);
     for (size_t i = 0; code >= 0 && i < count; i++) {
@@ -91,7 +91,7 @@ static int put_next(const struct rf_without *without, struct rf_member_table *ta
                                          .weight = next[i].weight,
                                          .has_weight = true};
         *size += rf_record_size(listed);
-        code = rf_member_table_put(table, &member, NULL);
+        code = rf_member_table_put(table, &member, nullptr);
     }
     free(next);
     return code;
@@ -103,28 +103,28 @@ static int make_result(struct rf_without *without, struct rf_member_table *table
     table->catalog->rings_size_max = without->size_max;
     table->catalog->panic_threshold = without->panic_threshold;
     size_t size = sizeof(struct rf_group_block);
-    const int code = without->excluded != NULL ? put_remaining(without, table, &size)
-                                               : put_next(without, table, &size);
+    const int code = without->excluded != nullptr ? put_remaining(without, table, &size)
+                                                  : put_next(without, table, &size);
     if (code < 0) {
         return -ENOMEM;
     }
-    struct rf_catalog *catalog = NULL;
-    if (!rf_member_table_update_panic(table, NULL, NULL) ||
-        rf_member_table_commit(table, &catalog, NULL) < 0) {
+    struct rf_catalog *catalog = nullptr;
+    if (!rf_member_table_update_panic(table, nullptr, nullptr) ||
+        rf_member_table_commit(table, &catalog, nullptr) < 0) {
         return -ENOMEM;
     }
     const struct rf_group_block empty = {.group.name = ""};
     without->result = rf_group_block_copy(
         catalog->groups_count > 0 ? rf_group_block_of(rf_catalog_group_at(catalog, 0)) : &empty);
     rf_catalog_free(catalog);
-    struct rf_ring_use *use = without->result != NULL ? calloc(1, sizeof(*use)) : NULL;
-    if (use == NULL) {
+    struct rf_ring_use *use = without->result != nullptr ? calloc(1, sizeof(*use)) : nullptr;
+    if (use == nullptr) {
         return -ENOMEM;
     }
     use->refs = 1;
     without->result->use = use;
     without->result->without_size =
-        size + (without->result->ring != NULL ? without->result->ring->size : 0);
+        size + (without->result->ring != nullptr ? without->result->ring->size : 0);
     without->result->group.used_ns = &use->used_ns;
     without->result->group.version = without->group->version;
     return 0;
@@ -132,8 +132,8 @@ static int make_result(struct rf_without *without, struct rf_member_table *table
 
 int rf_without_compute(struct rf_without *without)
 {
-    struct rf_member_table *table = NULL;
-    int code = rf_member_table_new(without->default_spec, &table, NULL);
+    struct rf_member_table *table = nullptr;
+    int code = rf_member_table_new(without->default_spec, &table, nullptr);
     if (code < 0) {
         return code;
     }
@@ -150,10 +150,10 @@ static size_t place_without(const struct rf_group_block *block, const char *id)
     uint64_t best_ns = UINT64_MAX;
     for (size_t i = 0; i < RF_GROUP_WITHOUT_MAX; i++) {
         const struct rf_group_block *without = block->without[i];
-        if (without != NULL && strcmp(rf_record_id(without->excluded), id) == 0) {
+        if (without != nullptr && strcmp(rf_record_id(without->excluded), id) == 0) {
             return i;
         }
-        const uint64_t used_ns = without != NULL ? atomic_load(&without->use->used_ns) : 0;
+        const uint64_t used_ns = without != nullptr ? atomic_load(&without->use->used_ns) : 0;
         if (used_ns < best_ns) {
             best = i;
             best_ns = used_ns;

@@ -20,7 +20,7 @@ static size_t event_size(const struct rf_event *event)
 
 static void slot_clear(struct rf_serf *serf, struct rf_event_slot *slot)
 {
-    while (slot->first != NULL) {
+    while (slot->first != nullptr) {
         struct rf_event *event = slot->first;
         slot->first = event->next;
         serf->event_bytes -= event_size(event);
@@ -34,14 +34,14 @@ static void slot_clear(struct rf_serf *serf, struct rf_event_slot *slot)
 static void evict_events(struct rf_serf *serf, size_t size)
 {
     while (serf->event_bytes + size > RF_SERF_EVENT_BYTES_MAX && serf->event_bytes > 0) {
-        struct rf_event_slot *oldest = NULL;
+        struct rf_event_slot *oldest = nullptr;
         for (size_t i = 0; i < RF_SERF_EVENT_SLOTS; i++) {
             struct rf_event_slot *slot = &serf->event_slots[i];
-            if (slot->first != NULL && (oldest == NULL || slot->ltime < oldest->ltime)) {
+            if (slot->first != nullptr && (oldest == nullptr || slot->ltime < oldest->ltime)) {
                 oldest = slot;
             }
         }
-        RF_ASSERT(oldest != NULL);
+        RF_ASSERT(oldest != nullptr);
         slot_clear(serf, oldest);
         serf->event_time_min = oldest->ltime + 1;
         serf->stats.serf_dropped_limit++;
@@ -51,7 +51,7 @@ static void evict_events(struct rf_serf *serf, size_t size)
 static bool has_event(const struct rf_event_slot *slot, struct rf_slice name,
                       struct rf_slice payload)
 {
-    for (const struct rf_event *event = slot->first; event != NULL; event = event->next) {
+    for (const struct rf_event *event = slot->first; event != nullptr; event = event->next) {
         if (rf_slice_equal(rf_slice(event->bytes, event->name_size), name) &&
             rf_slice_equal(rf_slice(event->bytes + event->name_size, event->payload_size),
                            payload)) {
@@ -81,8 +81,8 @@ static bool witness(struct rf_serf *serf, uint64_t *clock, uint64_t ltime_min, u
 static struct rf_event *event_make(struct rf_slice name, struct rf_slice payload)
 {
     struct rf_event *event = malloc(sizeof(*event) + name.size + payload.size);
-    if (event == NULL) {
-        return NULL;
+    if (event == nullptr) {
+        return nullptr;
     }
     *event =
         (struct rf_event){.name_size = (uint32_t)name.size, .payload_size = (uint32_t)payload.size};
@@ -105,11 +105,11 @@ bool rf_serf_event_new(struct rf_serf *serf, uint64_t ltime, struct rf_slice nam
         serf->stats.serf_dropped_limit++;
         return false;
     }
-    if (serf->event_slots == NULL) {
+    if (serf->event_slots == nullptr) {
         serf->event_slots = calloc(RF_SERF_EVENT_SLOTS, sizeof(serf->event_slots[0]));
     }
-    struct rf_event *event = serf->event_slots == NULL ? NULL : event_make(name, payload);
-    if (event == NULL) {
+    struct rf_event *event = serf->event_slots == nullptr ? nullptr : event_make(name, payload);
+    if (event == nullptr) {
         serf->stats.serf_dropped_memory++;
         return false;
     }
@@ -142,7 +142,7 @@ bool rf_serf_event_new(struct rf_serf *serf, uint64_t ltime, struct rf_slice nam
 size_t rf_serf_queries_kept(const struct rf_serf *serf)
 {
     size_t count = 0;
-    for (size_t i = 0; serf->query_slots != NULL && i < RF_SERF_EVENT_SLOTS; i++) {
+    for (size_t i = 0; serf->query_slots != nullptr && i < RF_SERF_EVENT_SLOTS; i++) {
         count += serf->query_slots[i].count;
     }
     return count;
@@ -161,10 +161,10 @@ bool rf_serf_query_new(struct rf_serf *serf, uint64_t ltime, uint32_t id)
     if (!witness(serf, &serf->query_time, serf->query_time_min, ltime)) {
         return false;
     }
-    if (serf->query_slots == NULL) {
+    if (serf->query_slots == nullptr) {
         serf->query_slots = calloc(RF_SERF_EVENT_SLOTS, sizeof(serf->query_slots[0]));
     }
-    if (serf->query_slots == NULL) {
+    if (serf->query_slots == nullptr) {
         serf->stats.serf_dropped_memory++;
         return false;
     }
@@ -195,10 +195,10 @@ bool rf_serf_query_new(struct rf_serf *serf, uint64_t ltime, uint32_t id)
 void rf_serf_events_fini(struct rf_serf *serf)
 {
     for (size_t i = 0; i < RF_SERF_EVENT_SLOTS; i++) {
-        if (serf->event_slots != NULL) {
+        if (serf->event_slots != nullptr) {
             slot_clear(serf, &serf->event_slots[i]);
         }
-        if (serf->query_slots != NULL) {
+        if (serf->query_slots != nullptr) {
             free(serf->query_slots[i].ids);
         }
     }

@@ -11,7 +11,7 @@ size_t rf_serf_others_alive(const struct rf_serf *serf)
 {
     size_t alive = serf->status_counts[RF_SERF_ALIVE];
     const struct rf_member_entry *self = rf_serf_member(serf, rf_swim_self(serf->swim)->link.name);
-    return alive - (self != NULL && self->status == RF_SERF_ALIVE);
+    return alive - (self != nullptr && self->status == RF_SERF_ALIVE);
 }
 
 static struct rf_slice encode(const struct rf_serf_message *message,
@@ -34,7 +34,7 @@ struct rf_slice rf_serf_own_intent(const struct rf_serf *serf,
                                    uint8_t bytes[RF_SWIM_INTENT_SIZE_MAX])
 {
     const struct rf_member_entry *self = rf_serf_member(serf, rf_swim_self(serf->swim)->link.name);
-    RF_ASSERT(self != NULL && self->status_ltime <= serf->member_time);
+    RF_ASSERT(self != nullptr && self->status_ltime <= serf->member_time);
     struct rf_serf_message message = {
         .type = RF_SERF_JOIN, .join = {.ltime = self->status_ltime, .node = self->link.name}};
     if (serf->leave_step != RF_LEAVE_NOT) {
@@ -117,7 +117,7 @@ bool rf_serf_join_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice n
         return false;
     }
     struct rf_member_entry *member = rf_serf_member(serf, name);
-    if (member == NULL) {
+    if (member == nullptr) {
         return rf_serf_recent_put(serf, name, false, ltime);
     }
     if (ltime <= member->status_ltime) {
@@ -175,7 +175,7 @@ bool rf_serf_leave_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice 
         return false;
     }
     struct rf_member_entry *member = rf_serf_member(serf, name);
-    if (member == NULL) {
+    if (member == nullptr) {
         rf_previous_nodes_remove(&serf->previous, name); /* it left while this node was down */
         return rf_serf_recent_put(serf, name, true, ltime);
     }

@@ -118,10 +118,10 @@ static bool lacks_memory(struct rf_serf *serf)
 static bool take_node(struct rf_serf *serf, struct rf_member_entry *member,
                       const struct rf_node *node)
 {
-    uint8_t *meta = NULL;
+    uint8_t *meta = nullptr;
     if (node->meta_size > 0) {
         meta = malloc(node->meta_size);
-        if (meta == NULL) {
+        if (meta == nullptr) {
             return lacks_memory(serf);
         }
         memcpy(meta, node->meta, node->meta_size);
@@ -161,30 +161,30 @@ void rf_serf_member_erase(struct rf_serf *serf, struct rf_member_entry *member)
 static bool evict(struct rf_serf *serf)
 {
     enum { DRAWS = 64 };
-    struct rf_member_entry *oldest = NULL;
+    struct rf_member_entry *oldest = nullptr;
     for (int i = 0; i < DRAWS; i++) {
         size_t index = rf_random_below(rf_swim_random(serf->swim), serf->members.table.count);
         struct rf_member_entry *member = serf->members_list[index];
         if (!rf_member_entry_is_live(member) && !rf_swim_is_self(serf->swim, member->link.name) &&
-            (oldest == NULL || member->leave_ns < oldest->leave_ns)) {
+            (oldest == nullptr || member->leave_ns < oldest->leave_ns)) {
             oldest = member;
         }
     }
     serf->stats.serf_dropped_limit++;
-    if (oldest != NULL) {
+    if (oldest != nullptr) {
         rf_serf_member_erase(serf, oldest);
     }
-    return oldest != NULL;
+    return oldest != nullptr;
 }
 
 static struct rf_member_entry *member_add(struct rf_serf *serf, const struct rf_node *node)
 {
     if (serf->members.table.count >= serf->config.members_max && !evict(serf)) {
-        return NULL;
+        return nullptr;
     }
     struct rf_slice name = node->link.name;
     struct rf_member_entry *member = calloc(1, sizeof(*member) + name.size + 1);
-    if (member == NULL ||
+    if (member == nullptr ||
         !RF_GROW(serf->members_list, serf->members.table.count, serf->members_capacity) ||
         !take_node(serf, member, node)) {
         goto fail;
@@ -206,10 +206,10 @@ static struct rf_member_entry *member_add(struct rf_serf *serf, const struct rf_
     return member;
 fail:
     (void)lacks_memory(serf);
-    if (member != NULL) {
+    if (member != nullptr) {
         member_free(member);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- events from the SWIM layer ---- */
@@ -218,9 +218,9 @@ void rf_serf_on_join(struct rf_serf *serf, const struct rf_node *node)
 {
     struct rf_member_entry *member = rf_serf_member(serf, node->link.name);
     bool is_leaving = false;
-    if (member == NULL) {
+    if (member == nullptr) {
         member = member_add(serf, node);
-        if (member == NULL) {
+        if (member == nullptr) {
             return;
         }
         (void)rf_serf_recent_take(serf, node->link.name, &is_leaving, &member->status_ltime);
@@ -234,7 +234,7 @@ void rf_serf_on_join(struct rf_serf *serf, const struct rf_node *node)
 void rf_serf_on_update(struct rf_serf *serf, const struct rf_node *node)
 {
     struct rf_member_entry *member = rf_serf_member(serf, node->link.name);
-    if (member != NULL && take_node(serf, member, node)) {
+    if (member != nullptr && take_node(serf, member, node)) {
         emit(serf, member, RF_MEMBER_CHANGE_UPDATE);
     }
 }
@@ -242,11 +242,11 @@ void rf_serf_on_update(struct rf_serf *serf, const struct rf_node *node)
 void rf_serf_on_leave(struct rf_serf *serf, struct rf_slice name)
 {
     struct rf_member_entry *member = rf_serf_member(serf, name);
-    if (member == NULL) {
+    if (member == nullptr) {
         return;
     }
     const struct rf_node *node = rf_node_table_find(rf_swim_nodes(serf->swim), name);
-    if (node != NULL) {
+    if (node != nullptr) {
         member->last_incarnation = node->incarnation;
     }
     if (member->status == RF_SERF_LEAVING) {
@@ -271,7 +271,7 @@ void rf_serf_resync_nodes(struct rf_serf *serf)
         const struct rf_node *node = rf_swim_nodes(serf->swim)->list[i];
         bool is_live = rf_node_is_live(node);
         const struct rf_member_entry *member = rf_serf_member(serf, node->link.name);
-        bool was_live = member != NULL && rf_member_entry_is_live(member);
+        bool was_live = member != nullptr && rf_member_entry_is_live(member);
         if (is_live && was_live) {
             if (!matches_node(member, node)) {
                 rf_serf_on_update(serf, node);
@@ -288,8 +288,8 @@ void rf_serf_resync_nodes(struct rf_serf *serf)
 
 bool rf_serf_is_healthy_at(const struct rf_serf *serf, const struct rf_address *address)
 {
-    const struct rf_node *node = NULL;
-    while ((node = rf_node_table_at(rf_swim_nodes(serf->swim), address, node)) != NULL) {
+    const struct rf_node *node = nullptr;
+    while ((node = rf_node_table_at(rf_swim_nodes(serf->swim), address, node)) != nullptr) {
         if (node->state == RF_NODE_ALIVE) {
             return true;
         }
@@ -383,7 +383,7 @@ bool rf_serf_member_find(const struct rf_serf *serf, const char *name, size_t na
                          struct rf_serf_member_view *ret_member)
 {
     const struct rf_member_entry *member = rf_serf_member(serf, rf_slice(name, name_size));
-    if (member == NULL) {
+    if (member == nullptr) {
         return false;
     }
     view(member, ret_member);
@@ -392,10 +392,10 @@ bool rf_serf_member_find(const struct rf_serf *serf, const char *name, size_t na
 
 bool rf_serf_is_alive_at(const struct rf_serf *serf, const struct rf_address *address)
 {
-    const struct rf_node *node = rf_node_table_at(rf_swim_nodes(serf->swim), address, NULL);
-    for (int i = 0; i < RF_NODES_AT_MAX && node != NULL; i++) {
+    const struct rf_node *node = rf_node_table_at(rf_swim_nodes(serf->swim), address, nullptr);
+    for (int i = 0; i < RF_NODES_AT_MAX && node != nullptr; i++) {
         const struct rf_member_entry *member = rf_serf_member(serf, node->link.name);
-        if (member != NULL && member->status == RF_SERF_ALIVE) {
+        if (member != nullptr && member->status == RF_SERF_ALIVE) {
             return true;
         }
         node = rf_node_table_at(rf_swim_nodes(serf->swim), address, node);

@@ -17,34 +17,34 @@ static struct rf_intent *add(struct rf_serf *serf, struct rf_slice name)
 {
     if (serf->intents.table.count >= serf->config.intents_max) {
         serf->stats.serf_dropped_limit++;
-        return NULL;
+        return nullptr;
     }
     struct rf_intent *intent = calloc(1, sizeof(*intent) + name.size + 1);
-    if (intent == NULL) {
+    if (intent == nullptr) {
         serf->stats.serf_dropped_memory++;
-        return NULL;
+        return nullptr;
     }
     memcpy(intent->name, name.data, name.size);
     intent->link.name = rf_slice(intent->name, name.size);
     if (!rf_name_table_insert(&serf->intents, &intent->link)) {
         serf->stats.serf_dropped_memory++;
         free(intent);
-        return NULL;
+        return nullptr;
     }
     return intent;
 }
 
 bool rf_serf_recent_put(struct rf_serf *serf, struct rf_slice name, bool is_leave, uint64_t ltime)
 {
-    RF_ASSERT(rf_name_table_find(&serf->members, name) == NULL);
+    RF_ASSERT(rf_name_table_find(&serf->members, name) == nullptr);
     struct rf_intent *intent = find(serf, name);
-    if (intent != NULL && ltime <= intent->ltime) {
+    if (intent != nullptr && ltime <= intent->ltime) {
         return false;
     }
-    if (intent == NULL) {
+    if (intent == nullptr) {
         intent = add(serf, name);
     }
-    if (intent == NULL) {
+    if (intent == nullptr) {
         return false;
     }
     intent->is_leave = is_leave;
@@ -57,7 +57,7 @@ bool rf_serf_recent_take(struct rf_serf *serf, struct rf_slice name, bool *ret_i
                          uint64_t *ret_ltime)
 {
     struct rf_intent *intent = find(serf, name);
-    if (intent == NULL) {
+    if (intent == nullptr) {
         return false;
     }
     *ret_is_leave = intent->is_leave;

@@ -106,7 +106,7 @@ int rf_serf_snapshot(const struct rf_serf *serf, uint8_t **ret_bytes, size_t *re
     records_max = records_max < RF_PREVIOUS_NODES_MAX ? records_max : RF_PREVIOUS_NODES_MAX;
     struct dump dump = {.records_left = records_max};
     dump.bytes = malloc((records_max + 2) * RF_SNAPSHOT_RECORD_SIZE_MAX);
-    if (dump.bytes == NULL) {
+    if (dump.bytes == nullptr) {
         return -ENOMEM;
     }
     struct rf_snapshot_clocks clocks;
@@ -169,7 +169,7 @@ static const struct rf_address *absent_address(const struct rf_serf *serf, size_
         }
     }
     RF_ASSERT(!"more failed members are counted than there are");
-    return NULL;
+    return nullptr;
 }
 
 /* As in Serf, each node tries with probability failed / alive. */
@@ -183,7 +183,7 @@ void rf_serf_reconnect(struct rf_serf *serf)
         return;
     }
     size_t index = rf_random_below(rf_swim_random(serf->swim), absent_count);
-    struct rf_slice name = {0};
+    struct rf_slice name = {};
     const struct rf_address *address = absent_address(serf, index, &name);
     if (rf_swim_push_pull(serf->swim, serf->now_ns, address, name, RF_EXCHANGE_RECONNECT, 0) != 0) {
         serf->stats.reconnects++;

@@ -19,8 +19,8 @@ enum { STATE_OVERHEAD_MAX = 512 }; /* besides the lists: keys, clocks and this n
 static uint32_t used_slots(const struct rf_serf *serf)
 {
     uint32_t count = 0;
-    for (size_t i = 0; i < RF_SERF_EVENT_SLOTS && serf->event_slots != NULL; i++) {
-        count += serf->event_slots[i].first != NULL;
+    for (size_t i = 0; i < RF_SERF_EVENT_SLOTS && serf->event_slots != nullptr; i++) {
+        count += serf->event_slots[i].first != nullptr;
     }
     return count;
 }
@@ -28,13 +28,13 @@ static uint32_t used_slots(const struct rf_serf *serf)
 static void pack_events(const struct rf_serf *serf, struct rf_packer *packer)
 {
     rf_pack_array(packer, used_slots(serf));
-    for (size_t i = 0; i < RF_SERF_EVENT_SLOTS && serf->event_slots != NULL; i++) {
+    for (size_t i = 0; i < RF_SERF_EVENT_SLOTS && serf->event_slots != nullptr; i++) {
         const struct rf_event_slot *slot = &serf->event_slots[i];
-        if (slot->first == NULL) {
+        if (slot->first == nullptr) {
             continue; /* empty slots need not be sent as nil */
         }
         rf_serf_pack_slot_begin(packer, slot->count);
-        for (const struct rf_event *event = slot->first; event != NULL; event = event->next) {
+        for (const struct rf_event *event = slot->first; event != nullptr; event = event->next) {
             rf_serf_pack_event(packer, rf_slice(event->bytes, event->name_size),
                                rf_slice(event->bytes + event->name_size, event->payload_size));
         }
@@ -98,11 +98,11 @@ static void pack_left_members(const struct rf_serf *serf, struct rf_packer *pack
 {
     const struct rf_member_entry *member;
     uint32_t count = 0;
-    for (struct sent_cursor cursor = {0}; (member = next_sent(serf, &cursor)) != NULL;) {
+    for (struct sent_cursor cursor = {}; (member = next_sent(serf, &cursor)) != nullptr;) {
         count += rf_member_entry_has_left(member);
     }
     rf_pack_array(packer, count);
-    for (struct sent_cursor cursor = {0}; (member = next_sent(serf, &cursor)) != NULL;) {
+    for (struct sent_cursor cursor = {}; (member = next_sent(serf, &cursor)) != nullptr;) {
         if (rf_member_entry_has_left(member)) {
             rf_pack_raw(packer, member->link.name);
         }
@@ -114,7 +114,7 @@ static void pack_status_ltimes(const struct rf_serf *serf, struct rf_packer *pac
     const size_t recent_count = serf->members.table.count - serf->old_count;
     rf_pack_map(packer, (uint32_t)(old_sent_count(serf) + recent_count));
     const struct rf_member_entry *member;
-    for (struct sent_cursor cursor = {0}; (member = next_sent(serf, &cursor)) != NULL;) {
+    for (struct sent_cursor cursor = {}; (member = next_sent(serf, &cursor)) != nullptr;) {
         rf_pack_raw(packer, member->link.name);
         rf_pack_uint(packer, status_ltime_to_send(serf, member));
     }
@@ -138,7 +138,7 @@ static struct rf_slice pack_state(const struct rf_serf *serf, struct rf_packer *
         .push_pull = {.ltime = serf->member_time,
                       .event_ltime = serf->event_time,
                       .query_ltime = serf->query_time,
-                      .registry = rf_node_is_peer(self) ? self->link.name : rf_slice(NULL, 0)}};
+                      .registry = rf_node_is_peer(self) ? self->link.name : rf_slice(nullptr, 0)}};
     message.push_pull.events = pack_list(serf, packer, pack_events);
     message.push_pull.left_members = pack_list(serf, packer, pack_left_members);
     message.push_pull.status_ltimes = pack_list(serf, packer, pack_status_ltimes);
@@ -161,7 +161,7 @@ int rf_serf_make_push_pull(struct rf_serf *serf, bool join, uint8_t **ret_bytes,
         return RF_ELIMIT;
     }
     uint8_t *buffer = malloc(counter.size + state_size_max);
-    if (buffer == NULL) {
+    if (buffer == nullptr) {
         goto fail;
     }
     struct rf_packer packer = rf_packer(buffer, counter.size + state_size_max);
@@ -171,7 +171,7 @@ int rf_serf_make_push_pull(struct rf_serf *serf, bool join, uint8_t **ret_bytes,
     const int code = rf_swim_state_encode(serf->swim, join, state, &counter);
     RF_ASSERT(code > 0);
     uint8_t *bytes = malloc((size_t)code);
-    if (bytes == NULL) {
+    if (bytes == nullptr) {
         goto fail;
     }
     struct rf_packer message = rf_packer(bytes, (size_t)code);
@@ -201,13 +201,13 @@ static bool collect_left(struct rf_slice left_members, struct rf_name_table *tab
                          struct left_name **ret_names, size_t *ret_count)
 {
     struct rf_cursor cursor = rf_cursor_array(left_members);
-    struct left_name *names = cursor.left == 0 ? NULL : calloc(cursor.left, sizeof(*names));
-    bool is_complete = names != NULL || cursor.left == 0;
+    struct left_name *names = cursor.left == 0 ? nullptr : calloc(cursor.left, sizeof(*names));
+    bool is_complete = names != nullptr || cursor.left == 0;
     size_t count = 0;
     struct rf_slice name;
-    while (names != NULL && is_complete && rf_cursor_next_raw(&cursor, &name)) {
+    while (names != nullptr && is_complete && rf_cursor_next_raw(&cursor, &name)) {
         names[count].link.name = name;
-        if (rf_name_table_find(table, name) == NULL) {
+        if (rf_name_table_find(table, name) == nullptr) {
             is_complete = rf_name_table_insert(table, &names[count].link);
             count++;
         }
@@ -223,7 +223,7 @@ static bool collect_left(struct rf_slice left_members, struct rf_name_table *tab
 static void merge_left(struct rf_serf *serf, const struct left_name *left)
 {
     const struct rf_member_entry *member = rf_serf_member(serf, left->link.name);
-    if (member == NULL || member->status != RF_SERF_LEFT) {
+    if (member == nullptr || member->status != RF_SERF_LEFT) {
         uint64_t after = left->ltime == UINT64_MAX ? UINT64_MAX : left->ltime + 1;
         (void)rf_serf_leave_intent(serf, after, left->link.name, false);
         /* a merge rebroadcasts nothing */
@@ -248,7 +248,7 @@ static void merge_intents(struct rf_serf *serf, struct rf_slice status_ltimes,
     struct rf_cursor cursor = rf_cursor_map(status_ltimes);
     while (left_count > 0 && rf_cursor_next_uint(&cursor, &name, &ltime)) {
         struct left_name *entry = (struct left_name *)rf_name_table_find(left_table, name);
-        if (entry != NULL) {
+        if (entry != nullptr) {
             entry->ltime = ltime;
         }
     }
@@ -258,7 +258,7 @@ static void merge_intents(struct rf_serf *serf, struct rf_slice status_ltimes,
     bool has_been_outbid = false;
     cursor = rf_cursor_map(status_ltimes);
     while (rf_cursor_next_uint(&cursor, &name, &ltime)) {
-        if (rf_name_table_find(left_table, name) == NULL) {
+        if (rf_name_table_find(left_table, name) == nullptr) {
             has_been_outbid = has_been_outbid || is_outbid(serf, name, ltime);
             (void)rf_serf_join_intent(serf, ltime, name); /* not rebroadcast */
         }
@@ -278,7 +278,7 @@ static void merge_members(struct rf_serf *serf, const struct rf_serf_push_pull *
     }
     struct rf_name_table table;
     rf_name_table_init(&table, serf->members.seed);
-    struct left_name *left = NULL;
+    struct left_name *left = nullptr;
     size_t left_count = 0;
     if (collect_left(state->left_members, &table, &left, &left_count)) {
         merge_intents(serf, state->status_ltimes, &table, left, left_count);
@@ -307,7 +307,7 @@ static void merge_events(struct rf_serf *serf, struct rf_slice encoded)
     uint32_t events_left = RF_SERF_EVENT_SLOTS * RF_SERF_SLOT_EVENTS_MAX;
     struct rf_cursor slots = rf_cursor_array(encoded);
     struct rf_serf_event_slot slot;
-    while (rf_serf_next_event_slot(&slots, &slot, NULL)) {
+    while (rf_serf_next_event_slot(&slots, &slot, nullptr)) {
         struct rf_cursor events = rf_cursor_array(slot.events);
         struct rf_slice name;
         struct rf_slice payload;
@@ -360,7 +360,7 @@ static void open_preview(struct rf_serf *serf, const struct rf_swim_event *due)
 {
     uint8_t bytes[64];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-    int size = rf_push_pull_header_encode(&(struct rf_push_pull_header){0}, &packer);
+    int size = rf_push_pull_header_encode(&(struct rf_push_pull_header){}, &packer);
     RF_ASSERT(size > 0);
     put_exchange(serf, due, rf_packer_slice(&packer));
 }
@@ -383,14 +383,14 @@ void rf_serf_open_push_pull(struct rf_serf *serf, const struct rf_swim_event *du
         return;
     }
     struct rf_swim_exchange *exchange = rf_swim_exchange_find(serf->swim, due->exchange_id);
-    if (exchange != NULL &&
+    if (exchange != nullptr &&
         (serf->is_hidden || (serf->previews_joins && exchange->purpose == RF_EXCHANGE_JOIN &&
                              !exchange->follows_preview))) {
         exchange->is_preview = true;
         open_preview(serf, due);
         return;
     }
-    uint8_t *bytes = NULL;
+    uint8_t *bytes = nullptr;
     size_t size = 0;
     if (rf_serf_make_push_pull(serf, due->is_join, &bytes, &size) < 0) {
         return; /* the exchange times out, and is reported then */

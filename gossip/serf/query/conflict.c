@@ -116,9 +116,9 @@ void rf_serf_on_age_reply(struct rf_serf *serf, uint64_t exchange_id, const stru
     if (serf->leave_step != RF_LEAVE_NOT || !conflict->is_undecided) {
         return;
     }
-    if (ack == NULL) {
-        rf_output_notice(&serf->out, RF_NOTICE_NAME_KEPT, rf_swim_self(serf->swim)->link.name, NULL,
-                         NULL);
+    if (ack == nullptr) {
+        rf_output_notice(&serf->out, RF_NOTICE_NAME_KEPT, rf_swim_self(serf->swim)->link.name,
+                         nullptr, nullptr);
         return;
     }
     uint64_t other_ms = 0;
@@ -143,7 +143,7 @@ static bool has_vote(const struct rf_serf *serf, const struct rf_node *node)
     if (node == rf_swim_self(serf->swim) || !rf_node_is_live(node)) {
         return false;
     }
-    const struct rf_node *other = NULL;
+    const struct rf_node *other = nullptr;
     for (int i = 0; i < RF_NODES_AT_MAX; i++) {
         other = rf_node_table_at(rf_swim_nodes(serf->swim), &node->address, other);
         if (rf_node_is_live(other)) { /* `node` itself at the latest */
@@ -168,16 +168,16 @@ static void vote_end(struct rf_name_conflict *conflict)
     RF_ASSERT(conflict->is_voting);
     conflict->is_voting = false;
     free(conflict->voters);
-    conflict->voters = NULL;
+    conflict->voters = nullptr;
 }
 
 static void vote_start(struct rf_serf *serf, const struct rf_address *other)
 {
     struct rf_name_conflict *conflict = &serf->conflict;
-    RF_ASSERT(!conflict->is_voting && conflict->voters == NULL);
+    RF_ASSERT(!conflict->is_voting && conflict->voters == nullptr);
     RF_ASSERT(serf->leave_step == RF_LEAVE_NOT && !serf->is_waiting);
     uint64_t *voters = calloc(RF_SERF_VOTERS_MAX, sizeof(voters[0]));
-    if (voters == NULL) {
+    if (voters == nullptr) {
         serf->stats.serf_dropped_memory++;
         return; /* the conflict will recur */
     }
@@ -222,7 +222,7 @@ void rf_serf_on_conflict(struct rf_serf *serf, struct rf_slice name, const struc
     if (serf->now_ns >= serf->conflict_notice_at_ns) {
         serf->conflict_notice_at_ns = serf->now_ns + CONFLICT_NOTICE_S * RF_S;
         rf_output_notice(&serf->out, is_ours ? RF_NOTICE_OWN_CONFLICT : RF_NOTICE_CONFLICT, name,
-                         other, NULL);
+                         other, nullptr);
     }
     if (!is_ours || serf->leave_step != RF_LEAVE_NOT) {
         return;
@@ -240,7 +240,7 @@ static bool is_new_voter(struct rf_serf *serf, struct rf_slice from)
     struct rf_name_conflict *conflict = &serf->conflict;
     RF_ASSERT(conflict->is_voting);
     const struct rf_node *node = rf_node_table_find(rf_swim_nodes(serf->swim), from);
-    if (node == NULL || !has_vote(serf, node)) {
+    if (node == nullptr || !has_vote(serf, node)) {
         return false;
     }
     uint64_t hash = rf_name_hash(serf->members.seed, from);
@@ -283,7 +283,7 @@ void rf_serf_on_vote(struct rf_serf *serf, const struct rf_serf_query_response *
 void rf_serf_conflict_tick(struct rf_serf *serf)
 {
     struct rf_name_conflict *conflict = &serf->conflict;
-    RF_ASSERT((conflict->voters != NULL) == conflict->is_voting);
+    RF_ASSERT((conflict->voters != nullptr) == conflict->is_voting);
     if (serf->now_ns < conflict->deadline_ns) {
         return;
     }

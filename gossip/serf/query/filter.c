@@ -101,7 +101,7 @@ static bool tag_matches(struct rf_slice value, struct rf_slice expr)
     if (regcomp(&regex, pattern, REG_EXTENDED | REG_NOSUB) != 0) {
         return false;
     }
-    bool is_match = regexec(&regex, text, 0, NULL, 0) == 0;
+    bool is_match = regexec(&regex, text, 0, nullptr, 0) == 0;
     regfree(&regex);
     return is_match;
 }

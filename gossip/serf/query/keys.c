@@ -47,15 +47,15 @@ const char *rf_serf_key_refusal(const struct rf_serf *serf, const struct rf_serf
     enum rf_key_op op;
     if (!serf->config.is_encrypted || !rf_serf_key_op(query->name, &op) ||
         wants_fingerprints(query, op)) {
-        return NULL;
+        return nullptr;
     }
-    if (serf->key_refusal != NULL || op == RF_KEY_LIST) {
+    if (serf->key_refusal != nullptr || op == RF_KEY_LIST) {
         return serf->key_refusal;
     }
     /* After a restart this node no longer knows which queries and nonces it has seen. */
     const bool is_recent = serf->has_exchanged && query->ltime >= serf->key_time_min;
     return is_recent || rf_serf_is_own_query(serf, query->ltime, query->id)
-               ? NULL
+               ? nullptr
                : "the request is older than this node's view of the cluster: repeat it";
 }
 
@@ -79,7 +79,7 @@ static void respond_text(struct rf_serf *serf, const struct rf_serf_query *query
                          const char *text)
 {
     const struct rf_serf_key_response response = {
-        .result = is_done, .message = rf_slice_text(text == NULL ? "" : text)};
+        .result = is_done, .message = rf_slice_text(text == nullptr ? "" : text)};
     if (respond(serf, query, &response) < 0) {
         serf->stats.serf_dropped_limit++;
     }
@@ -126,7 +126,7 @@ static struct rf_key_request *find(struct rf_serf *serf, uint64_t id)
             return &serf->key_requests[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Saves the fields needed to respond. Returns the request id, or 0 if too many are pending. */
@@ -134,7 +134,7 @@ static uint64_t request_keep(struct rf_serf *serf, const struct rf_serf_query *q
                              enum rf_key_op op)
 {
     struct rf_key_request *request = find(serf, 0);
-    if (request == NULL || query->source_node.size > sizeof(request->source_node)) {
+    if (request == nullptr || query->source_node.size > sizeof(request->source_node)) {
         return 0;
     }
     *request = (struct rf_key_request){.id = ++serf->key_request_id,
@@ -159,7 +159,7 @@ void rf_serf_on_key_query(struct rf_serf *serf, const struct rf_serf_query *quer
                                        : "No keyring to modify (encryption not enabled)");
         return;
     }
-    struct rf_serf_message message = {0};
+    struct rf_serf_message message = {};
     if (op != RF_KEY_LIST && (rf_serf_message_decode(query->payload, &message) < 0 ||
                               message.type != RF_SERF_KEY_REQUEST)) {
         serf->stats.serf_dropped_malformed++;
@@ -167,7 +167,7 @@ void rf_serf_on_key_query(struct rf_serf *serf, const struct rf_serf_query *quer
         return;
     }
     const char *refusal = rf_serf_key_refusal(serf, query);
-    if (refusal != NULL) {
+    if (refusal != nullptr) {
         respond_text(serf, query, false, refusal);
         return;
     }
@@ -187,8 +187,8 @@ void rf_serf_on_key_query(struct rf_serf *serf, const struct rf_serf_query *quer
                                      .bytes_size = message.key_request.key.size};
     if (!rf_output_put(&serf->out, &output)) {
         struct rf_key_request *request = find(serf, id);
-        RF_ASSERT(request != NULL); /* just saved */
-        *request = (struct rf_key_request){0};
+        RF_ASSERT(request != nullptr); /* just saved */
+        *request = (struct rf_key_request){};
         respond_text(serf, query, false, "Out of memory");
     }
 }
@@ -197,9 +197,9 @@ void rf_serf_answer_key_request(struct rf_serf *serf, uint64_t request_id,
                                 const struct rf_serf_key_result *result)
 {
     struct rf_key_request *slot = find(serf, request_id);
-    RF_ASSERT(request_id != 0 && slot != NULL);
+    RF_ASSERT(request_id != 0 && slot != nullptr);
     const struct rf_key_request request = *slot;
-    *slot = (struct rf_key_request){0};
+    *slot = (struct rf_key_request){};
     const struct rf_serf_query query = {.ltime = request.ltime,
                                         .id = request.query_id,
                                         .address = request.address,

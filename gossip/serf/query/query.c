@@ -37,7 +37,7 @@ static void answer_conflict(struct rf_serf *serf, const struct rf_serf_query *qu
     struct rf_packer role_packer = rf_packer(role, sizeof(role));
     struct rf_serf_message message = {.type = RF_SERF_CONFLICT_RESPONSE};
     const struct rf_member_entry *member = rf_serf_member(serf, query->payload);
-    if (member == NULL) {
+    if (member == nullptr) {
         message.member.is_nil = true;
     } else {
         struct rf_slice meta = rf_slice(member->meta, member->meta_size);
@@ -97,13 +97,13 @@ bool rf_serf_on_query(struct rf_serf *serf, const struct rf_serf_query *query,
     if (!rf_serf_query_new(serf, query->ltime, query->id)) {
         return false;
     }
-    const bool is_passed_on = rf_serf_key_refusal(serf, query) == NULL;
+    const bool is_passed_on = rf_serf_key_refusal(serf, query) == nullptr;
     const struct rf_node *self = rf_swim_self(serf->swim);
     if (rf_serf_filters_match(query->filters, self->link.name,
                               rf_slice(self->meta, self->meta_size))) {
         serf->stats.queries_matched++;
         if ((query->flags & RF_SERF_QUERY_ACK) != 0) {
-            respond(serf, query, RF_SERF_RESPONSE_ACK, rf_slice(NULL, 0));
+            respond(serf, query, RF_SERF_RESPONSE_ACK, rf_slice(nullptr, 0));
         }
         deliver(serf, query);
     }

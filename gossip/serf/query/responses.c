@@ -34,7 +34,7 @@ static bool responders_grow(struct rf_own_query *own_query)
                                     ? RESPONDERS_CAPACITY_MIN
                                     : 2 * own_query->responders_capacity;
     grown.responders = calloc(grown.responders_capacity, sizeof(grown.responders[0]));
-    if (grown.responders == NULL) {
+    if (grown.responders == nullptr) {
         return false;
     }
     for (size_t i = 0; i < own_query->responders_capacity; i++) {
@@ -83,7 +83,7 @@ static struct rf_own_query *find(struct rf_serf *serf, uint64_t ltime, uint32_t 
             return own_query;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct rf_own_query *find_free(struct rf_serf *serf)
@@ -93,18 +93,18 @@ static struct rf_own_query *find_free(struct rf_serf *serf)
             return &serf->own_queries[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool rf_serf_can_query(const struct rf_serf *serf)
 {
-    return find_free((struct rf_serf *)serf) != NULL;
+    return find_free((struct rf_serf *)serf) != nullptr;
 }
 
 bool rf_serf_expect_responses(struct rf_serf *serf, const struct rf_own_query *own_query)
 {
     struct rf_own_query *slot = find_free(serf);
-    RF_ASSERT(slot != NULL && own_query->id == serf->own_query_id + 1);
+    RF_ASSERT(slot != nullptr && own_query->id == serf->own_query_id + 1);
     struct rf_own_query begun = *own_query;
     begun.code = QUERY_PENDING;
     if (!responders_grow(&begun)) {
@@ -117,7 +117,7 @@ bool rf_serf_expect_responses(struct rf_serf *serf, const struct rf_own_query *o
 
 bool rf_serf_is_own_query(const struct rf_serf *serf, uint64_t ltime, uint32_t query_id)
 {
-    return find((struct rf_serf *)serf, ltime, query_id) != NULL;
+    return find((struct rf_serf *)serf, ltime, query_id) != nullptr;
 }
 
 size_t rf_serf_responders_count(const struct rf_serf *serf)
@@ -133,7 +133,7 @@ static void end(struct rf_serf *serf, struct rf_own_query *own_query)
         .type = RF_OUTPUT_QUERY_DONE, .own_query_id = own_query->id, .code = own_query->code};
     if (rf_output_put(&serf->out, &output)) {
         free(own_query->responders);
-        *own_query = (struct rf_own_query){0};
+        *own_query = (struct rf_own_query){};
     } else {
         own_query->deadline_ns = serf->now_ns + 1;
     }
@@ -142,13 +142,13 @@ static void end(struct rf_serf *serf, struct rf_own_query *own_query)
 void rf_serf_on_response(struct rf_serf *serf, const struct rf_serf_query_response *response)
 {
     struct rf_own_query *own_query = find(serf, response->ltime, response->id);
-    if (own_query == NULL) {
+    if (own_query == nullptr) {
         rf_serf_on_vote(serf, response);
         return;
     }
     const struct rf_node *node = rf_node_table_find(rf_swim_nodes(serf->swim), response->from);
     bool is_ack = (response->flags & RF_SERF_RESPONSE_ACK) != 0;
-    if (node == NULL) { /* unknown nodes were not queried */
+    if (node == nullptr) { /* unknown nodes were not queried */
         serf->stats.serf_dropped_unknown++;
         return;
     }

@@ -33,11 +33,11 @@ static struct rf_node *find_peer_registry(struct rf_swim *swim, uint64_t now_ns)
 {
     const struct rf_node_table *table = &swim->nodes;
     if (!swim->self->is_registry) {
-        return NULL;
+        return nullptr;
     }
     if (swim->peer_registry_at_ns <= now_ns) {
         swim->peer_registry_at_ns = now_ns + swim->config.probe_interval_ns;
-        swim->peer_registry = (struct rf_address){0};
+        swim->peer_registry = (struct rf_address){};
         size_t start = rf_random_below(&swim->random, table->count);
         for (size_t i = 0; i < table->count && swim->peer_registry.ip_size == 0; i++) {
             const struct rf_node *node = table->list[(start + i) % table->count];
@@ -46,8 +46,9 @@ static struct rf_node *find_peer_registry(struct rf_swim *swim, uint64_t now_ns)
             }
         }
     }
-    return swim->peer_registry.ip_size == 0 ? NULL
-                                            : rf_node_table_at(table, &swim->peer_registry, NULL);
+    return swim->peer_registry.ip_size == 0
+               ? nullptr
+               : rf_node_table_at(table, &swim->peer_registry, nullptr);
 }
 
 static bool is_among(struct rf_node *const *nodes, size_t count, const struct rf_node *node)
@@ -88,7 +89,7 @@ size_t rf_swim_choose_helpers(struct rf_swim *swim, uint64_t now_ns, const struc
                                            count < wanted ? wanted : 0);
     count = add_helpers(helpers, count, wanted, more, more_count);
     struct rf_node *peer_registry = find_peer_registry(swim, now_ns);
-    if (peer_registry != NULL && is_helper(peer_registry, &context)) {
+    if (peer_registry != nullptr && is_helper(peer_registry, &context)) {
         count = add_helpers(helpers, count, count + 1, &peer_registry, 1);
     }
     return count;

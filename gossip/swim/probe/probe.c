@@ -188,7 +188,7 @@ static struct rf_node *extra_target(struct rf_swim *swim)
             return node;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Returns false if no slot is free. */
@@ -196,7 +196,7 @@ static bool start_extra_at(struct rf_swim *swim, uint64_t now_ns, struct rf_node
 {
     const uint64_t timeout_ns = swim->config.probe_timeout_ns;
     struct rf_swim_probe *probe = rf_swim_probe_slot(swim);
-    if (probe == NULL) {
+    if (probe == nullptr) {
         return false;
     }
     *probe = (struct rf_swim_probe){.is_extra = true,
@@ -233,7 +233,7 @@ static void start_extra(struct rf_swim *swim, uint64_t now_ns, size_t count)
     }
     for (size_t i = 0; i < count; i++) {
         struct rf_node *node = extra_target(swim);
-        if (node == NULL || !start_extra_at(swim, now_ns, node)) {
+        if (node == nullptr || !start_extra_at(swim, now_ns, node)) {
             break;
         }
     }
@@ -294,7 +294,7 @@ static void probe_expire(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_p
     if (probe.tcp_acked) {
         swim->stats.probes_tcp++;
         swim->stats.probes_without_udp++;
-        rf_swim_notice(swim, RF_NOTICE_UDP_BROKEN, probe.node, NULL);
+        rf_swim_notice(swim, RF_NOTICE_UDP_BROKEN, probe.node, nullptr);
         probe_succeed(swim, expired);
         if (probe.node->state == RF_NODE_SUSPECT) { /* it can refute only in a push/pull */
             (void)rf_swim_push_pull(swim, now_ns, rf_node_destination(probe.node),
@@ -307,20 +307,20 @@ static void probe_expire(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_p
     }
     count_failure(swim, &probe);
     rf_swim_probe_end(swim, expired);
-    struct rf_swim_probe *recheck = probe.is_refused ? rf_swim_probe_slot(swim) : NULL;
-    if ((recheck == NULL || probe.is_recheck) && (!probe.is_extra || is_certain(&probe))) {
+    struct rf_swim_probe *recheck = probe.is_refused ? rf_swim_probe_slot(swim) : nullptr;
+    if ((recheck == nullptr || probe.is_recheck) && (!probe.is_extra || is_certain(&probe))) {
         struct rf_suspect suspect = {.incarnation = probe.incarnation,
                                      .node = probe.node->link.name,
                                      .from = swim->self->link.name};
         rf_swim_suspect(swim, now_ns, &suspect);
         struct rf_suspicion *suspicion = probe.node->suspicion;
-        if (probe.node->is_unverified && is_certain(&probe) && suspicion != NULL) {
+        if (probe.node->is_unverified && is_certain(&probe) && suspicion != nullptr) {
             /* Nodes that have long known of its death confirm nothing. */
             rf_suspicion_limit(suspicion, now_ns + suspicion->params.min_ns);
             rf_suspects_decrease(&swim->suspects, probe.node);
         }
     }
-    if (recheck != NULL && rf_node_is_live(probe.node)) {
+    if (recheck != nullptr && rf_node_is_live(probe.node)) {
         start_recheck(swim, now_ns, recheck, &probe);
     }
 }
@@ -431,8 +431,9 @@ void rf_swim_probe_tick(struct rf_swim *swim, uint64_t now_ns)
         rf_swim_notify_suspects(swim);
         rf_swim_notify_one_dead(swim, now_ns);
         sweep_after_mass_failure(swim, now_ns);
-        struct rf_node *target = swim->probe.is_active ? NULL : rf_swim_probe_target(swim, now_ns);
-        if (target != NULL) {
+        struct rf_node *target =
+            swim->probe.is_active ? nullptr : rf_swim_probe_target(swim, now_ns);
+        if (target != nullptr) {
             start_regular(swim, now_ns, target);
         }
     }
@@ -454,7 +455,7 @@ uint64_t rf_swim_probe_deadline_ns(const struct rf_swim *swim)
 bool rf_swim_probe_acked(struct rf_swim *swim, const struct rf_ack *ack)
 {
     struct rf_swim_probe *probe = rf_swim_probe_find(swim, ack->seq_no);
-    if (probe == NULL) {
+    if (probe == nullptr) {
         return false;
     }
     swim->stats.probes_indirect += probe->is_indirect;
@@ -466,7 +467,7 @@ bool rf_swim_probe_acked(struct rf_swim *swim, const struct rf_ack *ack)
 void rf_swim_on_nack(struct rf_swim *swim, uint64_t now_ns, const struct rf_nack *nack)
 {
     struct rf_swim_probe *probe = rf_swim_probe_find(swim, nack->seq_no);
-    if (probe != NULL && probe->nacks < probe->nacks_expected) {
+    if (probe != nullptr && probe->nacks < probe->nacks_expected) {
         probe->nacks++;
         if (probe->nacks == 1 && !probe->is_refused && !probe->is_recheck) {
             start_extra(swim, now_ns, EXTRA_PROBES);
@@ -477,7 +478,7 @@ void rf_swim_on_nack(struct rf_swim *swim, uint64_t now_ns, const struct rf_nack
 void rf_swim_ping_acked(struct rf_swim *swim, uint64_t exchange_id, uint32_t seq_no)
 {
     struct rf_swim_probe *probe = rf_swim_probe_find(swim, seq_no);
-    if (probe != NULL && probe->exchange_id == exchange_id) {
+    if (probe != nullptr && probe->exchange_id == exchange_id) {
         probe->tcp_acked = true;
     }
 }

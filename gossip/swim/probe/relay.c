@@ -18,20 +18,20 @@ static struct rf_swim_relay *relay_at(const struct rf_swim *swim, size_t positio
 static struct rf_swim_relay *relay_find(const struct rf_swim *swim, uint32_t seq_no)
 {
     if (swim->relays_count == 0) {
-        return NULL;
+        return nullptr;
     }
     uint32_t oldest = relay_at(swim, 0)->seq_no;
     size_t low = 0;
     RF_LOWER_BOUND(low, swim->relays_count, i,
                    relay_at(swim, i)->seq_no - oldest < seq_no - oldest);
-    struct rf_swim_relay *relay = low < swim->relays_count ? relay_at(swim, low) : NULL;
-    return relay != NULL && relay->seq_no == seq_no && relay->awaits_ack ? relay : NULL;
+    struct rf_swim_relay *relay = low < swim->relays_count ? relay_at(swim, low) : nullptr;
+    return relay != nullptr && relay->seq_no == seq_no && relay->awaits_ack ? relay : nullptr;
 }
 
 bool rf_swim_relay_acked(struct rf_swim *swim, uint32_t seq_no)
 {
     struct rf_swim_relay *relay = relay_find(swim, seq_no);
-    if (relay == NULL) {
+    if (relay == nullptr) {
         return false;
     }
     relay->awaits_ack = false;
@@ -85,7 +85,7 @@ void rf_swim_on_ping(struct rf_swim *swim, uint64_t now_ns, const struct rf_addr
     swim->pinged_by_name_ns = now_ns;
     /* A Serf member that has restarted at a new address would find its old one in our state. */
     const struct rf_node *namesake = rf_node_table_find(&swim->nodes, ping->source_node);
-    if (namesake == NULL || !rf_node_is_live(namesake)) {
+    if (namesake == nullptr || !rf_node_is_live(namesake)) {
         rf_swim_reverse_sync(swim, now_ns, from);
     }
 }
@@ -98,10 +98,10 @@ void rf_swim_on_indirect_ping(struct rf_swim *swim, uint64_t now_ns, const struc
     if (!rf_swim_may_send_to(swim, &requester)) {
         return; /* a delayed reply cannot be charged to its packet's budget */
     }
-    if (swim->relays == NULL) {
+    if (swim->relays == nullptr) {
         swim->relays = calloc(RF_SWIM_RELAYS_MAX, sizeof(swim->relays[0]));
     }
-    if (swim->relays == NULL || swim->relays_count == RF_SWIM_RELAYS_MAX) {
+    if (swim->relays == nullptr || swim->relays_count == RF_SWIM_RELAYS_MAX) {
         swim->stats.dropped_relays_max++;
         return;
     }
@@ -126,6 +126,6 @@ void rf_swim_on_indirect_ping(struct rf_swim *swim, uint64_t now_ns, const struc
     struct rf_message ping = {.type = RF_MESSAGE_PING,
                               .ping = rf_swim_make_ping(swim, relay->seq_no, indirect_ping->node)};
     const struct rf_node *node = rf_node_table_find(&swim->nodes, indirect_ping->node);
-    bool is_wildcard = rf_address_is_wildcard(&target) && node != NULL;
+    bool is_wildcard = rf_address_is_wildcard(&target) && node != nullptr;
     rf_swim_send(swim, is_wildcard ? rf_node_destination(node) : &target, &ping);
 }

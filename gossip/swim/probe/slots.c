@@ -23,7 +23,7 @@ struct rf_swim_probe *rf_swim_probe_find(struct rf_swim *swim, uint32_t seq_no)
             return probe;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct rf_swim_probe *rf_swim_probe_slot(struct rf_swim *swim)
@@ -33,7 +33,7 @@ struct rf_swim_probe *rf_swim_probe_slot(struct rf_swim *swim)
         i++;
     }
     if (i == RF_SWIM_MORE_PROBES_MAX) {
-        return NULL;
+        return nullptr;
     }
     swim->more_probes_end = i == swim->more_probes_end ? i + 1 : swim->more_probes_end;
     RF_ASSERT(!swim->more_probes[i].is_active && i < swim->more_probes_end);
@@ -43,7 +43,7 @@ struct rf_swim_probe *rf_swim_probe_slot(struct rf_swim *swim)
 void rf_swim_probe_end(struct rf_swim *swim, struct rf_swim_probe *probe)
 {
     RF_ASSERT(probe->is_active);
-    (void)rf_swim_exchange_take(swim, probe->exchange_id, NULL);
+    (void)rf_swim_exchange_take(swim, probe->exchange_id, nullptr);
     probe->is_active = false;
     while (swim->more_probes_end > 0 && !swim->more_probes[swim->more_probes_end - 1].is_active) {
         swim->more_probes_end--;

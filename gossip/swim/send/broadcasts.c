@@ -50,7 +50,7 @@ struct rf_message rf_swim_accusation(const struct rf_swim *swim, const struct rf
 
 bool rf_swim_is_accuser(const struct rf_swim *swim, const struct rf_node *node)
 {
-    return node->suspicion != NULL &&
+    return node->suspicion != nullptr &&
            rf_suspicion_has_accuser(node->suspicion,
                                     rf_name_hash(swim->nodes.names.seed, swim->self->link.name));
 }

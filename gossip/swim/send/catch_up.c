@@ -48,10 +48,10 @@ static bool is_suspect(const struct rf_node *node, const void *context)
  * suspicions. A push/pull with a suspect reintroduces it. */
 static struct rf_node *catch_up_partner(struct rf_swim *swim)
 {
-    struct rf_node *partner = NULL;
+    struct rf_node *partner = nullptr;
     if (rf_node_table_pick(&swim->nodes, &swim->random, rf_node_is_alive_other, swim->self,
                            &partner, 1) == 0) {
-        (void)rf_node_table_pick(&swim->nodes, &swim->random, is_suspect, NULL, &partner, 1);
+        (void)rf_node_table_pick(&swim->nodes, &swim->random, is_suspect, nullptr, &partner, 1);
     }
     return partner;
 }
@@ -68,9 +68,9 @@ void rf_swim_catch_up_tick(struct rf_swim *swim, uint64_t now_ns)
     }
     swim->catch_up_nodes = swim->nodes.count;
     swim->catch_up_rechecks -= swim->catch_up_rechecks > 0;
-    struct rf_node *partner = swim->is_leaving ? NULL : catch_up_partner(swim);
-    if (partner != NULL && rf_swim_push_pull(swim, now_ns, rf_node_destination(partner),
-                                             partner->link.name, RF_EXCHANGE_PERIODIC, 0) != 0) {
+    struct rf_node *partner = swim->is_leaving ? nullptr : catch_up_partner(swim);
+    if (partner != nullptr && rf_swim_push_pull(swim, now_ns, rf_node_destination(partner),
+                                                partner->link.name, RF_EXCHANGE_PERIODIC, 0) != 0) {
         swim->stats.push_pulls_early++; /* if all streams are busy, skip this step */
     }
     RF_ASSERT(swim->catch_up_step < CATCH_UP_STEPS);

@@ -30,21 +30,21 @@ struct rf_swim_exchange *rf_swim_exchange_find(struct rf_swim *swim, uint64_t ex
             return slot;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool rf_swim_exchange_take(struct rf_swim *swim, uint64_t exchange_id,
                            struct rf_swim_exchange *ret_exchange)
 {
     struct rf_swim_exchange *slot = rf_swim_exchange_find(swim, exchange_id);
-    if (slot == NULL) {
+    if (slot == nullptr) {
         return false;
     }
     RF_ASSERT(swim->exchanges_count > 0);
-    if (ret_exchange != NULL) {
+    if (ret_exchange != nullptr) {
         *ret_exchange = *slot;
     }
-    *slot = (struct rf_swim_exchange){0};
+    *slot = (struct rf_swim_exchange){};
     swim->exchanges_count--;
     return true;
 }
@@ -66,7 +66,7 @@ void rf_swim_exchanges_tick(struct rf_swim *swim, uint64_t now_ns)
     for (size_t i = 0; i < RF_SWIM_EXCHANGES_MAX && swim->exchanges_count > 0; i++) {
         const struct rf_swim_exchange *slot = &swim->exchanges[i];
         if (slot->purpose == RF_EXCHANGE_PING && slot->deadline_ns <= now_ns) {
-            (void)rf_swim_exchange_take(swim, slot->id, NULL);
+            (void)rf_swim_exchange_take(swim, slot->id, nullptr);
         }
     }
 }

@@ -183,7 +183,7 @@ bool rf_swim_queue_user(struct rf_swim *swim, size_t queue_index, struct rf_slic
                         enum rf_broadcast_notice notice)
 {
     RF_ASSERT(queue_index < RF_SWIM_USER_QUEUES);
-    return rf_broadcast_queue(&swim->user_queues[queue_index], rf_slice(NULL, 0), body, notice);
+    return rf_broadcast_queue(&swim->user_queues[queue_index], rf_slice(nullptr, 0), body, notice);
 }
 
 bool rf_swim_broadcast_finished(struct rf_swim *swim, size_t queue_index,

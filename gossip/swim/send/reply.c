@@ -11,7 +11,7 @@
 
 bool rf_swim_is_member_address(const struct rf_swim *swim, const struct rf_address *address)
 {
-    return rf_node_table_at(&swim->nodes, address, NULL) != NULL;
+    return rf_node_table_at(&swim->nodes, address, nullptr) != nullptr;
 }
 
 bool rf_swim_may_send_to(struct rf_swim *swim, const struct rf_address *address)
@@ -70,7 +70,8 @@ void rf_swim_reverse_sync(struct rf_swim *swim, uint64_t now_ns, const struct rf
 {
     if (swim->reverse_syncs_left == 0 || now_ns < swim->reverse_sync_at_ns || swim->is_leaving ||
         rf_swim_is_member_address(swim, from) ||
-        rf_swim_push_pull(swim, now_ns, from, rf_slice(NULL, 0), RF_EXCHANGE_RECONNECT, 0) == 0) {
+        rf_swim_push_pull(swim, now_ns, from, rf_slice(nullptr, 0), RF_EXCHANGE_RECONNECT, 0) ==
+            0) {
         return;
     }
     swim->reverse_syncs_left--;

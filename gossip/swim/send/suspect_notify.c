@@ -37,7 +37,7 @@ void rf_swim_notify_suspects(struct rf_swim *swim)
 void rf_swim_answer_accuser(struct rf_swim *swim, uint64_t now_ns, struct rf_slice accuser)
 {
     struct rf_node *node = rf_node_table_find(&swim->nodes, accuser);
-    if (node != NULL && node != swim->self && !swim->is_leaving &&
+    if (node != nullptr && node != swim->self && !swim->is_leaving &&
         rf_swim_is_first(&node->notified_ns, now_ns)) {
         rf_swim_send_alive(swim, rf_node_destination(node));
     }

@@ -91,7 +91,7 @@ static int parse_keyring(const struct rf_request *request, json_t *body,
                                 "unknown keyring operation, allowed list, install, use, remove");
         }
     }
-    const char *key = NULL;
+    const char *key = nullptr;
     int force = 0;
     if (json_unpack(body, "{s?:s, s?:I, s?:b !}", "key", &key, "relay", &admin->relay_factor,
                     "force", &force) < 0) {
@@ -99,11 +99,11 @@ static int parse_keyring(const struct rf_request *request, json_t *body,
             err, -EINVAL, "expected only the string key, the integer relay and the boolean force");
     }
     admin->force = force != 0;
-    if ((key == NULL) != (admin->op == RF_ADMIN_KEYRING_LIST)) {
+    if ((key == nullptr) != (admin->op == RF_ADMIN_KEYRING_LIST)) {
         return rf_error_set(err, -EINVAL, "keyring %s %s", rf_admin_op_name(admin->op),
-                            key == NULL ? "needs a key" : "takes no key");
+                            key == nullptr ? "needs a key" : "takes no key");
     }
-    return key == NULL ? 0 : set_argument(admin, "key", key, err);
+    return key == nullptr ? 0 : set_argument(admin, "key", key, err);
 }
 
 struct admin_call {
@@ -125,12 +125,12 @@ static bool submit(const struct rf_request *request, parser *parse, const char *
     json_t *body = rf_writer_size(&request->call->request.body) == 0
                        ? json_object()
                        : rf_request_json(request, JSON_REJECT_DUPLICATES, example);
-    if (body == NULL) {
+    if (body == nullptr) {
         rf_rpc_fail_memory(request->call); /* unless it has failed already */
         return false;
     }
-    struct rf_error err = {0};
-    struct rf_admin_request admin = {0};
+    struct rf_error err = {};
+    struct rf_admin_request admin = {};
     int code = parse(request, body, &admin, &err);
     if (code == 0) {
         const struct rf_write_caller caller = {.client_state = request->call->client_state,
@@ -149,8 +149,8 @@ static void run(const struct rf_request *request, parser *parse, const char *exa
 {
     struct rf_rpc *call = request->call;
     struct admin_call *admin = rf_rpc_state(call, sizeof(*admin), fini);
-    if (admin == NULL ||
-        (admin->pending == NULL && !submit(request, parse, example, &admin->pending))) {
+    if (admin == nullptr ||
+        (admin->pending == nullptr && !submit(request, parse, example, &admin->pending))) {
         return;
     }
     admin->writes = request->context->writes;

@@ -24,7 +24,7 @@ static struct outcome failure(const struct rf_catalog *catalog, const struct rf_
         return (struct outcome){RF_DNS_SERVFAIL, result->message};
     }
     const char *reason = rf_service_warm_up_reason(catalog);
-    if (reason != NULL && matches_count <= 1) {
+    if (reason != nullptr && matches_count <= 1) {
         return (struct outcome){RF_DNS_SERVFAIL, reason};
     }
     return (struct outcome){
@@ -47,7 +47,7 @@ static struct outcome add_records(const struct rf_dns_context *context,
     const uint16_t type = reply->query->type;
     const bool wants_host = name->kind == RF_DNS_NAME_GROUP && asks_for_host(type);
     if (!wants_host && type != RF_DNS_SRV && type != RF_DNS_ANY) {
-        return (struct outcome){RF_DNS_NOERROR, NULL};
+        return (struct outcome){RF_DNS_NOERROR, nullptr};
     }
     bool has_addr;
     if (name->key[0] != '\0') {
@@ -56,7 +56,7 @@ static struct outcome add_records(const struct rf_dns_context *context,
         has_addr = wants_host ? rf_dns_add_host(reply, owner) : rf_dns_add_service(reply, owner);
     } else {
         const struct rf_dns_hosts *hosts = rf_dns_hosts_of(context->cache, group);
-        if (hosts == NULL) {
+        if (hosts == nullptr) {
             return (struct outcome){RF_DNS_SERVFAIL, "out of memory; retry on another registry"};
         }
         const size_t count_max = context->records_max > 0 ? context->records_max : SIZE_MAX;
@@ -65,14 +65,14 @@ static struct outcome add_records(const struct rf_dns_context *context,
                        : rf_dns_add_services(reply, group, hosts, count_max);
     }
     return (struct outcome){RF_DNS_NOERROR,
-                            has_addr ? NULL : "DNS needs members whose addr is HOST:PORT"};
+                            has_addr ? nullptr : "DNS needs members whose addr is HOST:PORT"};
 }
 
 static struct outcome answer_group(const struct rf_dns_context *context,
                                    const struct rf_dns_name *name, struct rf_dns_reply *reply)
 {
     const struct rf_catalog *catalog = context->catalog;
-    const struct rf_group *group = NULL;
+    const struct rf_group *group = nullptr;
     const size_t matches_count = rf_dns_find_group(catalog, context->tokens, name->group, &group);
     if (matches_count == 0 && !rf_authorize_dns(context->tokens, name->group)) {
         return (struct outcome){RF_DNS_REFUSED, not_granted};
@@ -81,20 +81,20 @@ static struct outcome answer_group(const struct rf_dns_context *context,
     /* A label stands for many group names, so it does not tell the namespace. */
     const struct rf_result result = rf_service_resolve(catalog, rf_slice_text(""), group,
                                                        has_key ? RF_NEED_OWNER : RF_NEED_IN_RING);
-    if (result.unbuilt != NULL) {
+    if (result.unbuilt != nullptr) {
         rf_group_request(result.unbuilt);
-    } else if (has_key && result.group != NULL) {
+    } else if (has_key && result.group != nullptr) {
         rf_group_touch(catalog, result.group, context->now_ns);
         rf_group_count_lookups(result.group, 1, context->random, context->now_ns);
         rf_sampler_offer(context->sampler, result.group, rf_slice_text(name->key), context->now_ns);
     }
-    if (result.group == NULL) {
+    if (result.group == nullptr) {
         return failure(catalog, &result, matches_count);
     }
     struct outcome outcome = add_records(context, name, result.group, reply);
-    if (outcome.why == NULL && rf_reply_mark_of(result.state) == RF_REPLY_MARK_STALE) {
+    if (outcome.why == nullptr && rf_reply_mark_of(result.state) == RF_REPLY_MARK_STALE) {
         outcome.why = "stale: this registry is not synchronized with the cluster";
-    } else if (outcome.why == NULL && rf_reply_mark_of(result.state) == RF_REPLY_MARK_ALONE) {
+    } else if (outcome.why == nullptr && rf_reply_mark_of(result.state) == RF_REPLY_MARK_ALONE) {
         outcome.why = "alone: this registry has no contact with a majority of the registries";
     }
     return outcome;
@@ -106,10 +106,10 @@ static void answer_zone(const struct rf_dns_context *context, struct rf_dns_repl
     if (type == RF_DNS_SOA || type == RF_DNS_ANY) {
         rf_dns_add_zone(reply, RF_DNS_ANSWER);
     } else if (type == RF_DNS_NS) {
-        const struct rf_group *group = NULL;
+        const struct rf_group *group = nullptr;
         (void)rf_dns_find_group(context->catalog, context->tokens, RF_REGISTRY_GROUP, &group);
         rf_dns_add_name_server(reply,
-                               group != NULL ? rf_dns_hosts_of(context->cache, group) : NULL);
+                               group != nullptr ? rf_dns_hosts_of(context->cache, group) : nullptr);
     }
 }
 
@@ -147,7 +147,7 @@ static struct outcome answer_question(const struct rf_dns_context *context,
         break;
     }
     *ret_method = RF_METHOD_SCHEMA;
-    return (struct outcome){RF_DNS_NOERROR, NULL};
+    return (struct outcome){RF_DNS_NOERROR, nullptr};
 }
 
 static enum rf_code code_of(enum rf_dns_code code)
@@ -179,7 +179,7 @@ size_t rf_dns_answer(const struct rf_dns_context *context, const uint8_t *in, si
         return 0;
     }
     struct rf_dns_query query;
-    struct outcome outcome = {rf_dns_query_decode(in, in_size, &query), NULL};
+    struct outcome outcome = {rf_dns_query_decode(in, in_size, &query), nullptr};
     struct rf_dns_reply reply = rf_dns_reply_begin(&query, context->transport, out);
     if (outcome.code == RF_DNS_NOERROR) {
         outcome = answer_question(context, &reply, &method);

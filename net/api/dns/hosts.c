@@ -74,7 +74,7 @@ struct reuse {
 static bool find_parsed(struct reuse *reuse, const struct rf_member *member, uint64_t version,
                         struct rf_address *ret_address)
 {
-    if (reuse->old == NULL || version > reuse->old->version) {
+    if (reuse->old == nullptr || version > reuse->old->version) {
         return false;
     }
     while (reuse->next < reuse->old->entries_count) {
@@ -97,7 +97,7 @@ static size_t add_hosts(struct rf_dns_hosts *hosts, struct seen *seen, const str
     const struct rf_member *member;
     uint32_t count = 0;
     size_t parsed_count = 0;
-    for (uint32_t i = 0; (member = rf_group_next(&members)) != NULL; i++) {
+    for (uint32_t i = 0; (member = rf_group_next(&members)) != nullptr; i++) {
         if (!rf_member_is_in_ring(member)) {
             continue;
         }
@@ -152,8 +152,8 @@ static struct cached *build(struct rf_dns_cache *cache, const struct rf_group *g
                         count * RF_DNS_HOSTS_KINDS_COUNT * sizeof(uint32_t);
     struct seen seen = {.seed = rf_random_seed(), .slots_count = 4 * count + 1};
     seen.slots = calloc(seen.slots_count, sizeof(seen.slots[0]));
-    struct cached *cached = seen.slots == NULL ? NULL : malloc(size);
-    if (cached != NULL) {
+    struct cached *cached = seen.slots == nullptr ? nullptr : malloc(size);
+    if (cached != nullptr) {
         *cached = (struct cached){.size = size,
                                   .version = group->version,
                                   .owners_version = group->owners_version,
@@ -189,34 +189,34 @@ static void evict_down_to(struct rf_dns_cache *cache, size_t size)
 static struct cached *find(const struct rf_dns_cache *cache, const char *name, uint64_t hash)
 {
     struct rf_hash_table_link *link = rf_hash_table_find(&cache->by_name, hash);
-    for (; link != NULL; link = rf_hash_table_next(link)) {
+    for (; link != nullptr; link = rf_hash_table_next(link)) {
         struct cached *cached = RF_CONTAINER(link, struct cached, by_name);
         if (strcmp(cached->name, name) == 0) {
             return cached;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct rf_dns_hosts *rf_dns_hosts_of(struct rf_dns_cache *cache, const struct rf_group *group)
 {
     const uint64_t hash = rf_journal_hash(rf_slice(group->name, group->name_size));
     struct cached *old = find(cache, group->name, hash);
-    if (old != NULL && old->owners_version == group->owners_version) {
+    if (old != nullptr && old->owners_version == group->owners_version) {
         rf_list_remove(&cache->by_use, &old->by_use);
         rf_list_append(&cache->by_use, &old->by_use);
         return &old->hosts;
     }
     if (!rf_hash_table_reserve(&cache->by_name)) {
-        return NULL;
+        return nullptr;
     }
-    const bool is_earlier = old != NULL && old->version < group->version;
-    struct cached *cached = build(cache, group, is_earlier ? old : NULL);
-    if (old != NULL) {
+    const bool is_earlier = old != nullptr && old->version < group->version;
+    struct cached *cached = build(cache, group, is_earlier ? old : nullptr);
+    if (old != nullptr) {
         evict(cache, old);
     }
-    if (cached == NULL) {
-        return NULL;
+    if (cached == nullptr) {
+        return nullptr;
     }
     evict_down_to(cache,
                   cached->size < RF_DNS_CACHE_SIZE_MAX ? RF_DNS_CACHE_SIZE_MAX - cached->size : 0);

@@ -48,7 +48,7 @@ static bool parse_ip(const char *text, struct rf_address *address)
 
 static void replace(char *text, char from, char to)
 {
-    while ((text = strchr(text, from)) != NULL) {
+    while ((text = strchr(text, from)) != nullptr) {
         *text = to;
     }
 }
@@ -57,7 +57,7 @@ static void replace(char *text, char from, char to)
 static bool parse_address(char *label, struct rf_address *address)
 {
     char *port = strrchr(label, '-');
-    if (port == NULL) {
+    if (port == nullptr) {
         return false;
     }
     *port = '\0';
@@ -138,7 +138,7 @@ struct rf_dns_name rf_dns_name_of(const struct rf_dns_query *query)
     for (const uint8_t *at = query->data + RF_DNS_HEADER_SIZE; *at != 0; at += 1 + *at) {
         starts[count++] = at;
     }
-    char labels[LABELS_MAX][RF_DNS_LABEL_SIZE_MAX + 1] = {0};
+    char labels[LABELS_MAX][RF_DNS_LABEL_SIZE_MAX + 1] = {};
     size_t good = 0;
     while (good < count && good < LABELS_MAX &&
            read_label(starts[count - 1 - good], labels[good])) {
@@ -179,7 +179,7 @@ static size_t skip(const struct rf_catalog *catalog, size_t index, const char *l
     for (size_t at = same + (label[same] != '\0'); at-- > 0;) {
         const char next = next_byte(name[at], label[at]);
         if (next != '\0') {
-            char key[RF_DNS_LABEL_SIZE_MAX + 1] = {0};
+            char key[RF_DNS_LABEL_SIZE_MAX + 1] = {};
             memcpy(key, name, at);
             key[at] = next;
             size_t low = index + 1;
@@ -196,8 +196,8 @@ size_t rf_dns_find_group(const struct rf_catalog *catalog, const struct rf_token
                          const char *label, const struct rf_group **ret_group)
 {
     const struct rf_group *found =
-        rf_authorize_dns(tokens, label) ? rf_catalog_group(catalog, label, strlen(label)) : NULL;
-    if (found != NULL) {
+        rf_authorize_dns(tokens, label) ? rf_catalog_group(catalog, label, strlen(label)) : nullptr;
+    if (found != nullptr) {
         *ret_group = found;
         return 1;
     }
@@ -227,8 +227,8 @@ size_t rf_dns_find_group(const struct rf_catalog *catalog, const struct rf_token
 bool rf_dns_host_parse(const char *addr, struct rf_dns_host *ret_host)
 {
     struct rf_host_port *text = &ret_host->text;
-    const bool has_port = rf_host_port_parse(addr, 0, text, NULL) == 0;
-    if (!has_port && rf_host_port_parse(addr, 1, text, NULL) < 0) {
+    const bool has_port = rf_host_port_parse(addr, 0, text, nullptr) == 0;
+    if (!has_port && rf_host_port_parse(addr, 1, text, nullptr) < 0) {
         return false;
     }
     ret_host->address = (struct rf_address){.port = has_port ? text->port : 0};

@@ -104,7 +104,7 @@ static struct target add_member_service(struct rf_dns_reply *reply, const struct
 {
     struct rf_dns_host host;
     if (!rf_dns_host_parse(member->addr, &host) || host.address.port == 0) {
-        return (struct target){0};
+        return (struct target){};
     }
     return add_service(reply, &host, weight);
 }
@@ -162,7 +162,7 @@ void rf_dns_add_name_server(struct rf_dns_reply *reply, const struct rf_dns_host
     const size_t at = rf_dns_reply_add(
         reply, RF_DNS_ANSWER,
         (struct rf_dns_record){RF_DNS_HEADER_SIZE, RF_DNS_NS, name, sizeof(name), RF_DNS_TTL_S});
-    for (size_t i = 0; registries != NULL && i < registries->counts[RF_DNS_HOSTS_IP]; i++) {
+    for (size_t i = 0; registries != nullptr && i < registries->counts[RF_DNS_HOSTS_IP]; i++) {
         const struct rf_address *address = &entry_at(registries, RF_DNS_HOSTS_IP, i)->address;
         rf_dns_reply_add(reply, RF_DNS_ADDITIONAL, address_record(at, address, RF_DNS_TTL_S));
     }

@@ -69,7 +69,7 @@ static const struct rf_grpc_route *find_method(struct rf_rpc *call)
     struct rf_slice name = rf_rpc_target(call);
     (void)rf_scan_skip(&name, "/");
     const struct rf_slice service = rf_scan_until(&name, '/');
-    const char *known = NULL;
+    const char *known = nullptr;
     for (size_t i = 0; i < rf_grpc_routes_count; i++) {
         if (rf_scan_is(service, rf_grpc_routes[i].service)) {
             known = rf_grpc_routes[i].service;
@@ -78,14 +78,14 @@ static const struct rf_grpc_route *find_method(struct rf_rpc *call)
             }
         }
     }
-    if (known == NULL) {
+    if (known == nullptr) {
         rf_rpc_fail(call, RF_CODE_UNIMPLEMENTED, "unknown service %.*s", (int)service.size,
                     (const char *)service.data);
     } else {
         rf_rpc_fail(call, RF_CODE_UNIMPLEMENTED, "unknown method %.*s for service %s",
                     (int)name.size, (const char *)name.data, known);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Like find_method, and also NULL if the call is not authorized. */
@@ -93,11 +93,11 @@ static const struct rf_grpc_route *admit(struct rf_rpc *call,
                                          const struct rf_service_context *context)
 {
     const struct rf_grpc_route *method = find_method(call);
-    if (method == NULL) {
-        return NULL;
+    if (method == nullptr) {
+        return nullptr;
     }
     call->method = method->label;
-    return rf_rpc_authorize(call, context, method->access, (struct rf_slice){0}) ? method : NULL;
+    return rf_rpc_authorize(call, context, method->access, (struct rf_slice){}) ? method : nullptr;
 }
 
 void rf_grpc_admit(struct rf_rpc *call, const struct rf_service_context *context)
@@ -108,12 +108,12 @@ void rf_grpc_admit(struct rf_rpc *call, const struct rf_service_context *context
 static bool admit_group(struct rf_rpc *call, const struct rf_service_context *context,
                         const struct rf_grpc_route *method, const void *message)
 {
-    if (context->authorizer == NULL || !rf_access_has_group(method->access)) {
+    if (context->authorizer == nullptr || !rf_access_has_group(method->access)) {
         return true;
     }
     const ProtobufCFieldDescriptor *field =
         protobuf_c_message_descriptor_get_field_by_name(method->request, "group");
-    RF_ASSERT(field != NULL && field->type == PROTOBUF_C_TYPE_BYTES);
+    RF_ASSERT(field != nullptr && field->type == PROTOBUF_C_TYPE_BYTES);
     ProtobufCBinaryData group;
     memcpy(&group, (const char *)message + field->offset, sizeof(group));
     return rf_rpc_authorize(call, context, method->access, rf_protobuf_bytes(group));
@@ -124,7 +124,7 @@ static void run(struct rf_rpc *call, const struct rf_service_context *context,
 {
     struct rf_writer memory = {.pool = context->pool};
     const void *message = rf_protobuf_decode(call, method->request, bytes, &memory);
-    if (message != NULL && admit_group(call, context, method, message)) {
+    if (message != nullptr && admit_group(call, context, method, message)) {
         method->answer(call, context, message);
     }
     rf_writer_clear(&memory);
@@ -168,7 +168,8 @@ static bool has_room_for_stream(const struct rf_rpc *call, const struct rf_servi
                                 const struct rf_grpc_route *method)
 {
     const struct rf_buffer_pool *pool = context->pool;
-    const bool lacks_token = context->authorizer != NULL && context->authorizer->tokens != NULL &&
+    const bool lacks_token = context->authorizer != nullptr &&
+                             context->authorizer->tokens != nullptr &&
                              !rf_token_is_valid(call->token);
     if (lacks_token && method->access <= RF_ACCESS_PUBLIC) {
         return pool->size <= pool->size_max / 4 &&
@@ -195,7 +196,7 @@ static bool admit_stream(struct rf_rpc *call, const struct rf_service_context *c
 void rf_grpc_answer(struct rf_rpc *call, const struct rf_service_context *context)
 {
     const struct rf_grpc_route *method = admit(call, context);
-    if (method == NULL) {
+    if (method == nullptr) {
         return;
     }
     if (call->request.method != RF_HTTP_POST) {

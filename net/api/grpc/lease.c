@@ -90,7 +90,7 @@ static void add_reply(struct rf_rpc *call, const struct rf_lease_request *reques
     response.instance = step->instance;
     response.ttl = step->ttl_s;
     response.confirmed = step->code == RF_CODE_OK;
-    if (response.confirmed && step->message != NULL) {
+    if (response.confirmed && step->message != nullptr) {
         response.advice = rf_protobuf_text(step->message);
     }
     rf_protobuf_add(call, &response.base);
@@ -100,7 +100,7 @@ void rf_grpc_register(struct rf_rpc *call, const struct rf_service_context *cont
                       const void *message)
 {
     struct rf_lease_draft draft;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (read_register(message, &draft, &err) < 0) {
         rf_rpc_fail_error(call, &err);
         return;
@@ -116,7 +116,7 @@ void rf_grpc_deregister(struct rf_rpc *call, const struct rf_service_context *co
     struct rf_member *member = rf_lease_draft_init(&draft, RF_LEASE_DELETE);
     member->instance = request->instance;
     draft.request.has_crashed = request->crashed != 0;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (read_text(&draft, "group", request->group, &member->group, &err) < 0 ||
         read_text(&draft, "id", request->id, &member->id, &err) < 0 ||
         read_text(&draft, "addr", request->addr, &member->addr, &err) < 0) {

@@ -12,7 +12,7 @@
 
 static ProtobufCBinaryData optional_name(const char *name, struct rf_protobuf_name *space)
 {
-    return rf_protobuf_name(name != NULL ? name : "", space);
+    return rf_protobuf_name(name != nullptr ? name : "", space);
 }
 
 /* ---- marks ---- */
@@ -40,7 +40,7 @@ static void run_mark(struct rf_rpc *call, const struct rf_service_context *conte
     if (kind == RF_MARK_PIN) {
         rf_api_draft_pin_key(&draft, rf_protobuf_bytes(message->key));
     }
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (rf_lease_draft_copy(&draft, "group", rf_protobuf_bytes(message->group), &mark->group,
                             &err) < 0 ||
         (rf_mark_names_member(kind, is_lifted) &&
@@ -164,8 +164,8 @@ struct summary_message {
 static Regfast__V1__Member *fill_summary(struct summary_message *message,
                                          const struct rf_member_summary *member)
 {
-    if (member->addr == NULL) {
-        return NULL;
+    if (member->addr == nullptr) {
+        return nullptr;
     }
     Regfast__V1__Member *item = &message->item;
     regfast__v1__member__init(item);
@@ -180,7 +180,7 @@ static Regfast__V1__Member *fill_summary(struct summary_message *message,
     message->zone.value = (char *)member->zone;
     message->meta = &message->zone;
     item->meta = &message->meta;
-    item->n_meta = member->zone != NULL;
+    item->n_meta = member->zone != nullptr;
     return item;
 }
 
@@ -245,7 +245,7 @@ void rf_grpc_hot_keys(struct rf_rpc *call, const struct rf_service_context *cont
     struct rf_hot_list list;
     const struct rf_group *group =
         rf_api_find_hot_keys(call, context, rf_protobuf_bytes(request->group), &list);
-    if (group == NULL) {
+    if (group == nullptr) {
         return;
     }
     Regfast__V1__HotKeysResponse part = REGFAST__V1__HOT_KEYS_RESPONSE__INIT;

@@ -53,7 +53,7 @@ static void *arena_take(void *context, size_t size)
     const size_t gap = -(uintptr_t)arena->next % sizeof(uint64_t);
     if (gap + size > arena->left) {
         arena->is_full = true;
-        return NULL;
+        return nullptr;
     }
     arena->next += gap + size;
     arena->left -= gap + size;
@@ -80,18 +80,18 @@ const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescri
         arena.left = RF_WRITER_CRITICAL_SIZE_MAX;
     }
     arena.next = rf_writer_extend(memory, arena.left);
-    if (arena.next == NULL) {
+    if (arena.next == nullptr) {
         rf_rpc_fail_memory(call);
-        return NULL;
+        return nullptr;
     }
     ProtobufCAllocator allocator = {arena_take, arena_keep, &arena};
     const void *message = protobuf_c_message_unpack(type, &allocator, bytes.size, bytes.data);
-    if (message == NULL && arena.is_full && is_critical) {
+    if (message == nullptr && arena.is_full && is_critical) {
         rf_rpc_fail_memory(call);
-    } else if (message == NULL && arena.is_full) {
+    } else if (message == nullptr && arena.is_full) {
         rf_rpc_fail(call, RF_CODE_TOO_LARGE, "the message has too many fields; allowed are %d keys",
                     RF_WIRE_KEYS_MAX);
-    } else if (message == NULL) {
+    } else if (message == nullptr) {
         refuse(call, "the request is not a valid protobuf message for this method");
     }
     return message;
@@ -104,8 +104,8 @@ void rf_protobuf_write(struct rf_writer *out, const ProtobufCMessage *part)
 
 void rf_protobuf_write_sized(struct rf_writer *out, const ProtobufCMessage *part, size_t size)
 {
-    uint8_t *space = size == 0 ? NULL : rf_writer_extend(out, size);
-    if (space != NULL) {
+    uint8_t *space = size == 0 ? nullptr : rf_writer_extend(out, size);
+    if (space != nullptr) {
         (void)protobuf_c_message_pack(part, space);
     }
 }
@@ -136,7 +136,7 @@ void rf_protobuf_write_double(struct rf_writer *out, unsigned field, double valu
 size_t rf_protobuf_begin(struct rf_writer *out)
 {
     const size_t start = rf_writer_size(out);
-    rf_write_bytes(out, (uint8_t[RF_GRPC_PREFIX_SIZE]){0}, RF_GRPC_PREFIX_SIZE);
+    rf_write_bytes(out, (uint8_t[RF_GRPC_PREFIX_SIZE]){}, RF_GRPC_PREFIX_SIZE);
     return start;
 }
 
@@ -176,7 +176,7 @@ void rf_protobuf_add(struct rf_rpc *call, const ProtobufCMessage *part)
 
 void rf_protobuf_reply(struct rf_rpc *call, const struct rf_body *body)
 {
-    if (body != NULL) {
+    if (body != nullptr) {
         (void)begin_message(call);
         update_prefix(call);
     }

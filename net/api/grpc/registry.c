@@ -49,7 +49,7 @@ void rf_grpc_legacy_match(struct rf_rpc *call, const struct rf_service_context *
     const MatchRequest *request = message;
     const struct rf_group *group =
         rf_legacy_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
-    if (group != NULL) {
+    if (group != nullptr) {
         struct names names;
         const MatchResponse response =
             service_of(rf_service_owner(context, group, rf_protobuf_bytes(request->key)), &names);
@@ -71,7 +71,7 @@ static void encode_services(struct rf_writer *out, const struct rf_body_view *vi
 {
     struct rf_tree_cursor cursor = rf_group_members(view->group, rf_slice_text(""), 0);
     const struct rf_member *member;
-    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
+    while (!out->has_failed && (member = rf_group_next(&cursor)) != nullptr) {
         if (rf_member_is_in_ring(member)) {
             rf_body_write_member(out, view, member, cursor.value, write_service);
         }
@@ -83,7 +83,7 @@ static void reply_list(struct rf_rpc *call, const struct rf_service_context *con
                        const struct rf_body_format *format, const struct rf_group *group,
                        struct rf_member_filter filter)
 {
-    if (group != NULL) {
+    if (group != nullptr) {
         struct rf_body_view view = rf_rpc_view(call, context, group);
         view.filter = filter;
         rf_protobuf_reply(call, rf_rpc_attach_body(call, context, format, &view));
@@ -97,7 +97,7 @@ void rf_grpc_legacy_members(struct rf_rpc *call, const struct rf_service_context
     const MembersRequest *request = message;
     reply_list(call, context, &format,
                rf_legacy_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_MEMBERS),
-               (struct rf_member_filter){0});
+               (struct rf_member_filter){});
 }
 
 /* ---- regfast.proto ---- */
@@ -153,10 +153,10 @@ void rf_grpc_match(struct rf_rpc *call, const struct rf_service_context *context
     }
     const struct rf_group *group =
         rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
-    const struct rf_group *next = NULL;
-    if (group != NULL && !rf_match_options_are_plain(&options)) {
+    const struct rf_group *next = nullptr;
+    if (group != nullptr && !rf_match_options_are_plain(&options)) {
         match_with(call, context, group, key, &options);
-    } else if (group != NULL &&
+    } else if (group != nullptr &&
                (!request->next_owner || rf_api_find_next(call, context, group, &next))) {
         const struct rf_member *owner = rf_service_owner(context, group, key);
         struct names names, next_names;
@@ -165,7 +165,7 @@ void rf_grpc_match(struct rf_rpc *call, const struct rf_service_context *context
         response.id = rf_protobuf_name(owner->id, &names.id);
         response.addr = rf_protobuf_name(owner->addr, &names.addr);
         response.fencing_token = group->fencing_token;
-        if (next != NULL) {
+        if (next != nullptr) {
             next_owner = owner_of(rf_service_next_owner(next, key), &next_names);
             response.next_owner = &next_owner;
         }
@@ -206,8 +206,9 @@ void rf_grpc_match_many(struct rf_rpc *call, const struct rf_service_context *co
     }
     const struct rf_group *group =
         rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
-    const struct rf_group *next = NULL;
-    if (group == NULL || (request->next_owner && !rf_api_find_next(call, context, group, &next))) {
+    const struct rf_group *next = nullptr;
+    if (group == nullptr ||
+        (request->next_owner && !rf_api_find_next(call, context, group, &next))) {
         return;
     }
     struct rf_slice texts[RF_WIRE_KEYS_MAX];
@@ -216,12 +217,12 @@ void rf_grpc_match_many(struct rf_rpc *call, const struct rf_service_context *co
     }
     const struct rf_batch *batches =
         rf_api_match_keys(call, &(struct rf_without){.group = group}, next, texts, count);
-    if (batches == NULL) {
+    if (batches == nullptr) {
         return;
     }
     rf_api_count_keys(context, group, texts, count);
     reply_owners(call, group, batches[0].slots, count);
-    for (size_t i = 0; next != NULL && i < count; i++) {
+    for (size_t i = 0; next != nullptr && i < count; i++) {
         struct names names;
         Regfast__V1__Owner owner = owner_of(rf_group_slot(next, batches[1].slots[i]), &names);
         Regfast__V1__OwnersResponse part = REGFAST__V1__OWNERS_RESPONSE__INIT;
@@ -250,7 +251,7 @@ void rf_grpc_owners(struct rf_rpc *call, const struct rf_service_context *contex
     }
     const struct rf_group *group =
         rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
-    if (group != NULL) {
+    if (group != nullptr) {
         uint16_t slots[RF_WIRE_OWNERS_MAX];
         const size_t wanted = request->n == 0 ? RF_OWNERS_DEFAULT : request->n;
         const size_t count =
@@ -338,12 +339,12 @@ static void fill_member(struct member_message *message, const struct rf_member *
         item->announced_case = REGFAST__V1__MEMBER__ANNOUNCED_NEXT_WEIGHT;
         item->next_weight = (uint32_t)next_weight;
     }
-    if (group != NULL && rf_api_has_shares(group)) {
+    if (group != nullptr && rf_api_has_shares(group)) {
         item->known_case = REGFAST__V1__MEMBER__KNOWN_SHARE;
         item->share = (double)rf_group_share(group, member);
     }
     const char *problem = rf_handover_problem_name(rf_member_handover_problem(member));
-    if (problem != NULL) {
+    if (problem != nullptr) {
         item->handover_problem = rf_protobuf_text(problem);
     }
     RF_FIELD_EACH(field, rf_member_fields, RF_FIELD_LISTED) {
@@ -369,7 +370,7 @@ static void write_member(struct rf_writer *out, const struct rf_body_view *view,
         rf_write_bytes(out, known.data, size);
     } else {
         struct member_message message;
-        fill_member(&message, member, NULL);
+        fill_member(&message, member, nullptr);
         size = protobuf_c_message_get_packed_size(&message.item.base);
         rf_protobuf_write_length(out, MEMBERS_FIELD, size + share_size);
         rf_protobuf_write_sized(out, &message.item.base, size);
@@ -388,7 +389,7 @@ void rf_grpc_get_member(struct rf_rpc *call, const struct rf_service_context *co
     const struct rf_member *member = rf_api_find_member(
         call, context, rf_protobuf_bytes(request->group), rf_protobuf_bytes(request->id), &group);
     member = rf_api_member_with_share(call, context, member, request->shares, &group);
-    if (member != NULL) {
+    if (member != nullptr) {
         struct member_message response;
         fill_member(&response, member, group);
         response.item.fencing_token = group->fencing_token;
@@ -403,7 +404,7 @@ static void encode_members(struct rf_writer *out, const struct rf_body_view *vie
     rf_member_list_init(&list, view->group, &view->filter);
     const bool has_shares = rf_api_has_shares(view->group);
     const struct rf_member *member;
-    while (!out->has_failed && (member = rf_member_list_next(&list)) != NULL) {
+    while (!out->has_failed && (member = rf_member_list_next(&list)) != nullptr) {
         write_member(out, view, member, rf_member_list_version(&list), has_shares);
     }
     Regfast__V1__MembersResponse part = REGFAST__V1__MEMBERS_RESPONSE__INIT;
@@ -481,7 +482,7 @@ static void encode_update(struct rf_writer *out, const struct rf_body_view *view
     }
     struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(""), view->base);
     const struct rf_member *member;
-    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
+    while (!out->has_failed && (member = rf_group_next(&cursor)) != nullptr) {
         if (rf_writer_size(out) - start > WATCH_PAGE_SIZE) {
             end_page(out, view, start, true);
             start = rf_protobuf_begin(out);
@@ -499,7 +500,7 @@ void rf_grpc_watch(struct rf_rpc *call, const struct rf_service_context *context
     const Regfast__V1__WatchRequest *request = message;
     const struct rf_body *body = rf_rpc_follow(call, context, rf_protobuf_bytes(request->group),
                                                rf_protobuf_bytes(request->since), &format);
-    if (body != NULL) {
+    if (body != nullptr) {
         (void)rf_rpc_reply(call, 200, "application/grpc"); /* the body has its own prefixes */
     } else if (rf_rpc_needs_heartbeat(call)) {
         Regfast__V1__WatchResponse heartbeat = REGFAST__V1__WATCH_RESPONSE__INIT;

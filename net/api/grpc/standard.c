@@ -41,9 +41,9 @@ check(const struct rf_service_context *context, const Grpc__Health__V1__HealthCh
         is_known |= rf_scan_is(rf_protobuf_bytes(request->service), files[i].service->name);
     }
     Grpc__Health__V1__HealthCheckResponse response = GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__INIT;
-    response.status = !is_known                                    ? HEALTH(SERVICE_UNKNOWN)
-                      : rf_service_unready_reason(context) == NULL ? HEALTH(SERVING)
-                                                                   : HEALTH(NOT_SERVING);
+    response.status = !is_known                                       ? HEALTH(SERVICE_UNKNOWN)
+                      : rf_service_unready_reason(context) == nullptr ? HEALTH(SERVING)
+                                                                      : HEALTH(NOT_SERVING);
     return response;
 }
 
@@ -64,8 +64,8 @@ void rf_grpc_health_watch(struct rf_rpc *call, const struct rf_service_context *
                           const void *message)
 {
     const Grpc__Health__V1__HealthCheckResponse response = check(context, message);
-    unsigned *sent_status = rf_rpc_state(call, sizeof(*sent_status), NULL);
-    if (sent_status == NULL) {
+    unsigned *sent_status = rf_rpc_state(call, sizeof(*sent_status), nullptr);
+    if (sent_status == nullptr) {
         return;
     }
     if (*sent_status != response.status) { /* 0 is UNKNOWN, which is never sent */
@@ -116,7 +116,7 @@ static const struct file *find_file(const Reflection__Request *request)
             return &files[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void list_services(struct rf_rpc *call, Reflection__Response response)
@@ -150,7 +150,7 @@ void rf_grpc_reflect(struct rf_rpc *call, const struct rf_service_context *conte
     Reflection__Name type = REFLECTION__NAME__INIT;
     Reflection__Error error = REFLECTION__ERROR__INIT;
     const struct file *file = find_file(request);
-    if (file == NULL) {
+    if (file == nullptr) {
         error.code = RF_GRPC_NOT_FOUND;
         error.message = rf_protobuf_text("no such file, symbol or extension");
         response.error = &error;

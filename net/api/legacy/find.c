@@ -15,7 +15,7 @@ const struct rf_group *rf_legacy_find(struct rf_rpc *call, const struct rf_servi
 {
     const struct rf_result result = rf_service_use(context, name, need);
     call->reply.state = result.state;
-    if (result.unbuilt != NULL) {
+    if (result.unbuilt != nullptr) {
         rf_rpc_await_ring(call, context);
     } else if (result.code == RF_CODE_UNAVAILABLE) {
         rf_rpc_fail(call, result.code, "%s", result.message);

@@ -21,7 +21,7 @@ static void encode_services(struct rf_writer *out, const struct rf_body_view *vi
     rf_write(out, "{\"services\":[");
     struct rf_tree_cursor cursor = rf_group_members(view->group, rf_slice_text(""), 0);
     const struct rf_member *member;
-    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
+    while (!out->has_failed && (member = rf_group_next(&cursor)) != nullptr) {
         if (rf_member_is_in_ring(member)) {
             rf_write_comma(out);
             rf_body_write_member(out, view, member, cursor.value, write_service);
@@ -43,9 +43,9 @@ static const struct rf_group *find_group(const struct rf_request *request, enum 
     struct rf_rpc *call = request->call;
     const struct rf_result result =
         rf_service_use(request->context, rf_request_query(request, "group"), need);
-    if (result.unbuilt != NULL) {
+    if (result.unbuilt != nullptr) {
         rf_rpc_await_ring(call, request->context);
-        return NULL;
+        return nullptr;
     }
     call->reply.state = result.state;
     call->reply.code = result.code;
@@ -61,7 +61,7 @@ static const struct rf_group *find_group(const struct rf_request *request, enum 
 void rf_legacy_match(const struct rf_request *request)
 {
     const struct rf_group *group = find_group(request, RF_NEED_OWNER);
-    if (group != NULL) {
+    if (group != nullptr) {
         struct rf_writer *out = rf_rpc_reply(request->call, 200, content_type);
         rf_write(out, "{\"code\":0,\"data\":{\"service\":");
         write_service(out,
@@ -74,7 +74,7 @@ void rf_legacy_members(const struct rf_request *request)
 {
     static const struct rf_body_format format = {.encode = encode_members};
     const struct rf_group *group = find_group(request, RF_NEED_MEMBERS);
-    if (group != NULL) {
+    if (group != nullptr) {
         const struct rf_body_view view = rf_rpc_view(request->call, request->context, group);
         rf_rpc_reply_body(request->call, request->context, content_type, &format, &view);
     }
@@ -87,7 +87,7 @@ static bool get_string(struct rf_rpc *call, const json_t *body, const char *name
                        struct rf_slice *ret_text)
 {
     const json_t *field = json_object_get(body, name);
-    if (field != NULL && !json_is_null(field) && !json_is_string(field)) {
+    if (field != nullptr && !json_is_null(field) && !json_is_string(field)) {
         rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "'%s' is not a string; put it in quotes", name);
         return false;
     }
@@ -103,14 +103,14 @@ static void answer_connect(const struct rf_request *request, enum rf_need need)
         rf_request_json(request, JSON_ALLOW_NUL, "{\"group\":\"web\",\"key\":\"alice\"}");
     struct rf_slice name;
     struct rf_slice key;
-    if (body != NULL && get_string(call, body, "group", &name) &&
+    if (body != nullptr && get_string(call, body, "group", &name) &&
         get_string(call, body, "key", &key) &&
         rf_rpc_authorize(call, request->context, RF_ACCESS_READ, name)) {
         const struct rf_group *group = rf_legacy_find(call, request->context, name, need);
-        if (group != NULL && need == RF_NEED_OWNER) {
+        if (group != nullptr && need == RF_NEED_OWNER) {
             write_service(rf_rpc_reply(call, 200, "application/json"),
                           rf_service_owner(request->context, group, key));
-        } else if (group != NULL) {
+        } else if (group != nullptr) {
             static const struct rf_body_format format = {.encode = encode_services};
             const struct rf_body_view view = rf_rpc_view(call, request->context, group);
             rf_rpc_reply_body(call, request->context, "application/json", &format, &view);

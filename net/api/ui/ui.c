@@ -36,14 +36,14 @@ bool rf_ui_redirect(const struct rf_request *request)
     struct rf_rpc *call = request->call;
     const struct rf_service_context *context = request->context;
     const struct rf_slice host = rf_rpc_header(call, "host");
-    if (context->authorizer == NULL || !context->authorizer->requires_tls ||
+    if (context->authorizer == nullptr || !context->authorizer->requires_tls ||
         context->principal.is_tls ||
         (call->request.method != RF_HTTP_GET && call->request.method != RF_HTTP_HEAD) ||
         host.size == 0 || host.size >= RF_HOST_PORT_TEXT_SIZE) {
         return false;
     }
-    char *url = rf_rpc_state(call, URL_SIZE, NULL);
-    if (url != NULL) { /* the protocols have refused control characters in a header */
+    char *url = rf_rpc_state(call, URL_SIZE, nullptr);
+    if (url != nullptr) { /* the protocols have refused control characters in a header */
         (void)snprintf(url, URL_SIZE, "https://%.*s/", (int)host.size, (const char *)host.data);
         rf_rpc_set_reply_header(call, "Location", url);
         rf_write(rf_rpc_reply(call, 307, "text/plain"),
@@ -106,7 +106,7 @@ static void write_lost_groups(struct rf_writer *out, const struct rf_service_con
     enum { LOST_GROUPS_MAX = 20 };
     const struct rf_exits *exits = context->catalog->exits;
     rf_write(out, ",\"lost_groups\":[");
-    for (size_t i = 0, count = 0; exits != NULL && i < exits->count && count < LOST_GROUPS_MAX;
+    for (size_t i = 0, count = 0; exits != nullptr && i < exits->count && count < LOST_GROUPS_MAX;
          i++) {
         const struct rf_group_exits *entry = &exits->groups[i];
         if (rf_group_exits_show_loss(entry, context->now_ns)) {
@@ -126,9 +126,9 @@ void rf_ui_status(const struct rf_request *request)
     struct rf_writer *out = rf_request_reply_json(request);
     rf_write_json(out, "{\"id\":", info->node_id);
     rf_write_json(out, ",\"program_version\":", info->program_version);
-    rf_write_json(out, ",\"gossip\":", gossip != NULL ? gossip : "");
+    rf_write_json(out, ",\"gossip\":", gossip != nullptr ? gossip : "");
     rf_write_json(out,
-                  ",\"cluster_state\":", rf_cluster_state_name(rf_catalog_state(catalog, NULL)));
+                  ",\"cluster_state\":", rf_cluster_state_name(rf_catalog_state(catalog, nullptr)));
     rf_write_json(out, ",\"placement\":", RF_PLACEMENT_SPEC_TEXT(catalog->default_spec));
     rf_write_json(out, ",\"version\":", rf_version_format(version, text));
     rf_write_format(out, ",\"instance\":\"%016" PRIx64 "\",\"uptime_ms\":%" PRIu64, info->instance,
@@ -163,7 +163,7 @@ void rf_ui_ring(const struct rf_request *request)
         .encode = encode_samples, .variant = rf_body_has_shares, .is_slow = true};
     const struct rf_group *group = rf_api_with_shares(
         request->call, request->context, rf_api_get_group(request, RF_NEED_OWNER), true);
-    if (group != NULL) {
+    if (group != nullptr) {
         struct rf_body_view view = rf_rpc_view(request->call, request->context, group);
         rf_rpc_reply_body(request->call, request->context, "application/json", &format, &view);
     }

@@ -65,7 +65,7 @@ static struct rf_slice without_leading_spaces(struct rf_slice text)
 int rf_forwarded_query(struct rf_slice uri, struct rf_slice name, uint8_t *buffer,
                        struct rf_slice *ret_key, struct rf_error *err)
 {
-    struct rf_slice found = {0};
+    struct rf_slice found = {};
     (void)rf_scan_until(&uri, '?');
     while (uri.size > 0) {
         struct rf_slice value = rf_scan_until(&uri, '&');
@@ -76,14 +76,14 @@ int rf_forwarded_query(struct rf_slice uri, struct rf_slice name, uint8_t *buffe
             }
             continue;
         }
-        if (found.data != NULL) {
+        if (found.data != nullptr) {
             return rf_error_set(err, -EINVAL, "the query parameter %s is repeated; send it once",
                                 RF_SCAN_QUOTED(name));
         }
         found = value;
     }
     *ret_key = rf_slice_text("");
-    if (found.size > 0 && (memchr(found.data, ';', found.size) != NULL ||
+    if (found.size > 0 && (memchr(found.data, ';', found.size) != nullptr ||
                            !rf_scan_unescape(found, ' ', buffer, ret_key))) {
         return rf_error_set(
             err, -EINVAL,
@@ -123,12 +123,12 @@ static bool is_shifted_by_merging(struct rf_slice path, uint64_t number)
 /* Some servers decode a path before they split it, and some end a segment at a semicolon. */
 static int check_separators(struct rf_slice segment, uint8_t *buffer, struct rf_error *err)
 {
-    if (memchr(segment.data, ';', segment.size) != NULL) {
+    if (memchr(segment.data, ';', segment.size) != nullptr) {
         return rf_error_set(err, -EINVAL,
                             "the path has a semicolon in or before the key; write it as %%3B");
     }
     const struct rf_slice decoded = decode_leniently(segment, buffer);
-    if (memchr(decoded.data, '/', decoded.size) != NULL) {
+    if (memchr(decoded.data, '/', decoded.size) != nullptr) {
         return rf_error_set(err, -EINVAL,
                             "the path has an encoded slash in or before the key; send such a key "
                             "in the query");
@@ -175,7 +175,7 @@ int rf_forwarded_cookie(struct rf_slice cookies, struct rf_slice name, struct rf
         if (!rf_slice_equal(found, name)) {
             return rf_forwarded_refuse_spelling("cookie", name, err);
         }
-        if (key->data != NULL) {
+        if (key->data != nullptr) {
             return rf_error_set(err, -EINVAL, "the cookie %s is repeated; send it once",
                                 RF_SCAN_QUOTED(name));
         }

@@ -19,7 +19,7 @@ static void write_time(struct rf_writer *out, const char *before, uint64_t unix_
 
 static void write_optional(struct rf_writer *out, const char *before, const char *text)
 {
-    if (text != NULL) {
+    if (text != nullptr) {
         rf_write_json(out, before, text);
     }
 }
@@ -31,10 +31,10 @@ static const struct {
     const char *field;
     const char *example;
 } bodies[RF_MARK_KINDS_COUNT] = {
-    [RF_MARK_DRAIN] = {NULL, "{\"reason\":\"new disk\"}"},
+    [RF_MARK_DRAIN] = {nullptr, "{\"reason\":\"new disk\"}"},
     [RF_MARK_WEIGHT] = {"weight", "{\"weight\":500}"},
     [RF_MARK_PIN] = {"id", "{\"id\":\"web-1\"}"},
-    [RF_MARK_REBALANCING_OFF] = {NULL, "{\"reason\":\"cold caches\"}"},
+    [RF_MARK_REBALANCING_OFF] = {nullptr, "{\"reason\":\"cold caches\"}"},
 };
 
 /* Reads the required field, and removes it from `body`. */
@@ -60,7 +60,7 @@ static int take_required(json_t *body, struct rf_lease_draft *draft, struct rf_e
 
 static int read_mark(json_t *body, struct rf_lease_draft *draft, struct rf_error *err)
 {
-    if (bodies[draft->request.mark.kind].field != NULL && take_required(body, draft, err) < 0) {
+    if (bodies[draft->request.mark.kind].field != nullptr && take_required(body, draft, err) < 0) {
         return -EINVAL;
     }
     const char *reason = "";
@@ -131,14 +131,15 @@ static void change_mark(const struct rf_request *request, enum rf_mark_kind kind
     const bool is_lifted = call->request.method == RF_HTTP_DELETE;
     struct rf_lease_draft draft;
     (void)rf_api_draft_mark(&draft, kind, is_lifted);
-    json_t *body = NULL;
-    if (!is_lifted && (bodies[kind].field != NULL || rf_writer_size(&call->request.body) > 0) &&
-        (body = rf_request_json(request, JSON_REJECT_DUPLICATES, bodies[kind].example)) == NULL) {
+    json_t *body = nullptr;
+    if (!is_lifted && (bodies[kind].field != nullptr || rf_writer_size(&call->request.body) > 0) &&
+        (body = rf_request_json(request, JSON_REJECT_DUPLICATES, bodies[kind].example)) ==
+            nullptr) {
         return;
     }
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (read_path(request, &draft, &err) < 0 ||
-        (body != NULL && read_mark(body, &draft, &err) < 0)) {
+        (body != nullptr && read_mark(body, &draft, &err) < 0)) {
         rf_rpc_fail_error(call, &err);
     } else {
         rf_rpc_run_lease(call, request->context, &draft.request, encode_result);
@@ -224,7 +225,7 @@ static void write_summary(struct rf_writer *out, const char *before,
                           const struct rf_member_summary *member)
 {
     rf_write(out, before);
-    if (member->addr == NULL) {
+    if (member->addr == nullptr) {
         rf_write(out, "null");
         return;
     }
@@ -236,7 +237,7 @@ static void write_summary(struct rf_writer *out, const char *before,
     write_optional(out, ",\"hash_key\":", member->hash_key);
     write_optional(out, ",\"disabled_points\":", member->disabled_points);
     rf_v1_write_pins(out, member->pins);
-    if (member->zone != NULL) {
+    if (member->zone != nullptr) {
         rf_write_json(out, ",\"meta\":{\"" RF_ZONE_KEY "\":", member->zone);
         rf_write(out, "}");
     }

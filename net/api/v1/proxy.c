@@ -21,7 +21,7 @@ enum {
 static char *escape(const char *name, char *out)
 {
     for (const unsigned char *c = (const unsigned char *)name; *c != '\0'; c++) {
-        if (((*c | 0x20) >= 'a' && (*c | 0x20) <= 'z') || strchr("-0123456789._~", *c) != NULL) {
+        if (((*c | 0x20) >= 'a' && (*c | 0x20) <= 'z') || strchr("-0123456789._~", *c) != nullptr) {
             *out++ = (char)*c;
         } else {
             *out++ = '%';
@@ -38,7 +38,7 @@ static char *escape(const char *name, char *out)
 static bool is_routable(const struct rf_member *member)
 {
     struct rf_host_port parsed;
-    return rf_host_port_parse(member->addr, 0, &parsed, NULL) == 0 &&
+    return rf_host_port_parse(member->addr, 0, &parsed, nullptr) == 0 &&
            (rf_host_is_ip(parsed.host) || rf_host_is_name(parsed.host));
 }
 
@@ -61,7 +61,7 @@ static int read_selector(const struct rf_request *request, struct selector *ret,
     size_t count = 0;
     struct rf_slice name;
     for (enum place place = 0; place < PLACES_COUNT; place++) {
-        if (rf_request_next_query(request, place_names[place], &(size_t){0}, &name)) {
+        if (rf_request_next_query(request, place_names[place], &(size_t){}, &name)) {
             *ret = (struct selector){.place = place, .name = name};
             count++;
         }
@@ -104,7 +104,7 @@ static int read_header(const struct rf_rpc *call, struct rf_slice name, struct r
     size_t offset = 0;
     const struct rf_slice value = rf_rpc_next_header(call, text, &offset);
     *ret_value = value.size > 0 ? rf_scan_trim(value) : value; /* HTTP/2 has not done that */
-    if (rf_rpc_next_header(call, text, &offset).data != NULL) {
+    if (rf_rpc_next_header(call, text, &offset).data != nullptr) {
         return rf_error_set(err, -EINVAL, "the header %s is repeated; send it once",
                             RF_SCAN_QUOTED(name));
     }
@@ -135,8 +135,8 @@ static int read_cookie(const struct rf_rpc *call, struct rf_slice name, struct r
 {
     size_t offset = 0;
     struct rf_slice cookies;
-    *ret_key = (struct rf_slice){0};
-    while ((cookies = rf_rpc_next_header(call, "cookie", &offset)).data != NULL) {
+    *ret_key = (struct rf_slice){};
+    while ((cookies = rf_rpc_next_header(call, "cookie", &offset)).data != nullptr) {
         const int code = rf_forwarded_cookie(cookies, name, ret_key, err);
         if (code < 0) {
             return code;
@@ -149,7 +149,7 @@ static int read_uri(const struct rf_request *request, const struct selector *sel
                     struct rf_writer *memory, struct rf_slice *ret_key, struct rf_error *err)
 {
     struct rf_slice uri = request->appended_uri;
-    const bool is_appended = uri.data != NULL;
+    const bool is_appended = uri.data != nullptr;
     if (!is_appended &&
         read_header(request->call, rf_slice_text("X-Forwarded-Uri"), &uri, err) < 0) {
         return -EINVAL;
@@ -160,11 +160,11 @@ static int read_uri(const struct rf_request *request, const struct selector *sel
                             "of the client's request",
                             is_appended ? "the text after /uri" : "the header X-Forwarded-Uri");
     }
-    if (memchr(uri.data, '#', uri.size) != NULL) { /* for some members the URI ends there */
+    if (memchr(uri.data, '#', uri.size) != nullptr) { /* for some members the URI ends there */
         return rf_error_set(err, -EINVAL, "the URI is not percent-encoded: write # as %%23");
     }
     uint8_t *buffer = rf_writer_extend(memory, uri.size);
-    if (buffer == NULL) {
+    if (buffer == nullptr) {
         return rf_error_set(err, -ENOMEM, RF_LOW_BUFFERS_TEXT);
     }
     return selector->place == QUERY
@@ -176,7 +176,7 @@ static int read_uri(const struct rf_request *request, const struct selector *sel
 static int read_key(const struct rf_request *request, bool is_optional, struct rf_writer *memory,
                     struct rf_slice *ret_key, struct rf_error *err)
 {
-    struct selector selector = {0};
+    struct selector selector = {};
     int code = read_selector(request, &selector, err);
     if (code < 0) {
         return code;
@@ -222,7 +222,7 @@ static const struct rf_group *find_group(const struct rf_request *request, bool 
                     "the group %s has no member in its ring; start one, or check the group's name",
                     RF_SCAN_QUOTED(name));
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The reply may be sent after the catalog has been freed. */
@@ -248,8 +248,8 @@ static void reply_route(struct rf_rpc *call, const struct rf_group *group,
                     RF_QUOTED(owner->id), RF_QUOTED(owner->addr));
         return;
     }
-    struct route_headers *headers = rf_rpc_state(call, sizeof(*headers), NULL);
-    if (headers == NULL) {
+    struct route_headers *headers = rf_rpc_state(call, sizeof(*headers), nullptr);
+    if (headers == nullptr) {
         return;
     }
     if (!is_routable(next)) {
@@ -267,7 +267,7 @@ static void reply_route(struct rf_rpc *call, const struct rf_group *group,
     rf_rpc_set_reply_header(call, "Regfast-Next", headers->next);
     rf_rpc_set_reply_header(call, "Regfast-Next-Id", headers->next_id);
     rf_rpc_set_reply_header(call, "Regfast-Member", headers->member);
-    if (choice != NULL) {
+    if (choice != nullptr) {
         (void)escape(choice->zone, headers->zone);
         rf_rpc_set_reply_header(call, "Regfast-Zone", headers->zone);
         rf_rpc_set_reply_header(call, "Regfast-Is-Owner", choice->is_owner ? "true" : "false");
@@ -287,11 +287,11 @@ static void route_key(const struct rf_request *request, const struct rf_group *g
         uint16_t slots[2];
         const size_t count = rf_ring_owners_counted(group->ring, hash, 2, slots, &call->work);
         reply_route(call, group, rf_group_slot(group, slots[0]),
-                    rf_group_slot(group, slots[count - 1]), NULL);
+                    rf_group_slot(group, slots[count - 1]), nullptr);
     } else if (rf_api_choose(call, request->context, group, hash, options, &choice)) {
         struct rf_balancer *balancer =
             rf_balancers_use(request->context->balancers, group, request->context->now_ns);
-        if (balancer == NULL) {
+        if (balancer == nullptr) {
             rf_rpc_fail_memory(call);
             return;
         }
@@ -317,15 +317,15 @@ void rf_v1_route(const struct rf_request *request)
     }
     struct rf_rpc *call = request->call;
     struct rf_writer memory = {.pool = request->context->pool};
-    struct rf_slice key = {0};
+    struct rf_slice key = {};
     struct rf_error err;
-    const struct rf_group *group = NULL;
+    const struct rf_group *group = nullptr;
     if (read_key(request, is_key_optional, &memory, &key, &err) < 0) {
         rf_rpc_fail_error(call, &err);
     } else {
         group = find_group(request, allows_stale);
     }
-    if (group != NULL) {
+    if (group != nullptr) {
         uint64_t random_key;
         if (key.size == 0) { /* each member gets these requests in proportion to its share */
             random_key = rf_random_seed();
@@ -362,11 +362,11 @@ static void write_service(struct rf_writer *out, const char *name, const char *a
 /* Members outside the ring are listed too, so that their routers exist before they get keys. */
 static void write_entries(struct section *section, const struct rf_group *group)
 {
-    static const struct rf_member_filter everyone = {0};
+    static const struct rf_member_filter everyone = {};
     struct rf_member_list list;
     rf_member_list_init(&list, group, &everyone);
     const struct rf_member *member;
-    while (!section->out->has_failed && (member = rf_member_list_next(&list)) != NULL) {
+    while (!section->out->has_failed && (member = rf_member_list_next(&list)) != nullptr) {
         if (!is_routable(member)) {
             continue;
         }
@@ -385,13 +385,13 @@ static void write_entries(struct section *section, const struct rf_group *group)
 
 static void write_section(struct section *section, const struct rf_body_view *view)
 {
-    if (view->group != NULL) {
+    if (view->group != nullptr) {
         write_entries(section, view->group);
         return;
     }
     struct rf_group_list list = rf_group_list(view->catalog, view->readable, rf_slice_text(""));
     const struct rf_group *group;
-    while (!section->out->has_failed && (group = rf_group_list_next(&list)) != NULL) {
+    while (!section->out->has_failed && (group = rf_group_list_next(&list)) != nullptr) {
         if (strcmp(group->name, RF_REGISTRY_GROUP) != 0) {
             write_entries(section, group);
         }

@@ -44,7 +44,8 @@ static int read_meta(json_t *object, struct rf_lease_draft *draft, struct rf_err
     }
     struct rf_meta_pair pairs[RF_META_PAIRS_MAX];
     size_t count = 0;
-    for (void *at = json_object_iter(object); at != NULL; at = json_object_iter_next(object, at)) {
+    for (void *at = json_object_iter(object); at != nullptr;
+         at = json_object_iter_next(object, at)) {
         const char *key = json_object_iter_key(at);
         const json_t *value = json_object_iter_value(at);
         if (!json_is_string(value)) {
@@ -119,7 +120,7 @@ static int read_body(json_t *body, struct rf_lease_draft *draft, struct rf_error
     struct rf_member *member = &draft->request.lease.member;
     member->ttl_s = RF_LEASE_TTL_S_DEFAULT;
     uint64_t next_weight = (uint32_t)RF_NO_NEXT_WEIGHT;
-    for (void *at = json_object_iter(body); at != NULL; at = json_object_iter_next(body, at)) {
+    for (void *at = json_object_iter(body); at != nullptr; at = json_object_iter_next(body, at)) {
         const char *name = json_object_iter_key(at);
         json_t *value = json_object_iter_value(at);
         if (!json_is_null(value) &&
@@ -167,7 +168,7 @@ static int read_query(const struct rf_request *request, struct rf_lease_draft *d
 static bool parse(const struct rf_request *request, struct rf_lease_draft *draft)
 {
     struct rf_member *member = &draft->request.lease.member;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = rf_lease_draft_copy(draft, "group", rf_request_param(request, "group"),
                                    &member->group, &err);
     if (code == 0) {
@@ -177,7 +178,7 @@ static bool parse(const struct rf_request *request, struct rf_lease_draft *draft
     const bool is_delete = draft->request.op == RF_LEASE_DELETE;
     if (code == 0 && (!is_delete || rf_writer_size(&request->call->request.body) > 0)) {
         json_t *body = rf_request_json(request, JSON_ALLOW_NUL, EXAMPLE);
-        if (body == NULL) {
+        if (body == nullptr) {
             return false;
         }
         code = read_body(body, draft, &err);
@@ -208,7 +209,7 @@ static void encode(struct rf_rpc *call, const struct rf_lease_request *request,
     rf_write_json(out, "{\"group\":", member->group);
     rf_write_json(out, ",\"id\":", member->id);
     rf_write_format(out, ",\"instance\":%" PRIu64 ",\"ttl\":%u", step->instance, step->ttl_s);
-    if (step->message != NULL) {
+    if (step->message != nullptr) {
         rf_write_json(out, ",\"message\":", step->message);
     }
     rf_write(out, "}\n");

@@ -89,7 +89,7 @@ static void begin_member(struct rf_writer *out, const struct rf_member *member)
     }
     rf_v1_write_pins(out, member->pins);
     const char *problem = rf_handover_problem_name(rf_member_handover_problem(member));
-    if (problem != NULL) {
+    if (problem != nullptr) {
         rf_write_json(out, ",\"handover_problem\":", problem);
     }
     write_meta(out, member->meta);
@@ -174,8 +174,8 @@ static bool exclude(const struct rf_request *request, const struct rf_group *gro
 {
     const struct rf_slice id = rf_request_query(request, "without");
     *ret_without = (struct rf_without){.group = group};
-    if (group == NULL || id.size == 0) {
-        return group != NULL;
+    if (group == nullptr || id.size == 0) {
+        return group != nullptr;
     }
     struct rf_rpc *call = request->call;
     struct rf_error err;
@@ -216,7 +216,7 @@ static bool read_next_owner(const struct rf_request *request, bool *ret_is_wante
 /* `owner` is NULL if the next ring is empty. */
 static void write_next_owner(struct rf_writer *out, const struct rf_member *owner)
 {
-    if (owner == NULL) {
+    if (owner == nullptr) {
         rf_write(out, "null");
         return;
     }
@@ -231,13 +231,13 @@ static void match_with(const struct rf_request *request, const struct rf_match_o
     const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
     const struct rf_slice key = rf_request_param(request, "key");
     struct rf_choice choice;
-    if (group == NULL ||
+    if (group == nullptr ||
         !rf_api_choose(call, request->context, group, rf_service_hash(request->context, group, key),
                        options, &choice)) {
         return;
     }
     if (options->spread) { /* the answer does not follow from the group's version */
-        call->reply.version = (struct rf_version){0};
+        call->reply.version = (struct rf_version){};
         call->reply.is_cached = false;
         rf_rpc_set_reply_header(call, "Cache-Control", "no-store");
     }
@@ -250,8 +250,8 @@ static void match_with(const struct rf_request *request, const struct rf_match_o
 void rf_v1_match(const struct rf_request *request)
 {
     struct rf_without without;
-    const struct rf_group *next = NULL;
-    struct rf_match_options options = {0};
+    const struct rf_group *next = nullptr;
+    struct rf_match_options options = {};
     bool wants_next = false;
     if (request->query.size > 0 &&
         !(read_next_owner(request, &wants_next) &&
@@ -269,7 +269,7 @@ void rf_v1_match(const struct rf_request *request)
         begin_owner(out, owner_of(request, &without, key));
         if (wants_next) {
             rf_write(out, ",\"next_owner\":");
-            write_next_owner(out, next != NULL ? rf_service_next_owner(next, key) : NULL);
+            write_next_owner(out, next != nullptr ? rf_service_next_owner(next, key) : nullptr);
         }
         end_owners(request, out, without.group);
     }
@@ -282,7 +282,7 @@ static bool admit_keys(struct rf_rpc *call, const json_t *keys)
         return false;
     }
     for (size_t i = 0; i < json_array_size(keys); i++) {
-        if (json_string_value(json_array_get(keys, i)) == NULL) {
+        if (json_string_value(json_array_get(keys, i)) == nullptr) {
             rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT,
                         "keys[%zu] is not a string; put it in quotes", i);
             return false;
@@ -302,18 +302,18 @@ void rf_v1_match_many(const struct rf_request *request)
     struct rf_rpc *call = request->call;
     json_t *body = rf_request_json(request, JSON_ALLOW_NUL, "{\"keys\":[\"alice\",\"bob\"]}");
     const json_t *keys = json_object_get(body, "keys");
-    const struct rf_group *group = NULL;
-    const struct rf_group *next = NULL;
+    const struct rf_group *group = nullptr;
+    const struct rf_group *next = nullptr;
     bool wants_next = false;
     bool is_simulated = false;
-    if (body != NULL && admit_keys(call, keys) &&
+    if (body != nullptr && admit_keys(call, keys) &&
         rf_api_get_flag(request, "simulate", "true", &is_simulated) &&
         read_next_owner(request, &wants_next)) {
         group = rf_api_find(call, request->context, rf_request_param(request, "group"),
                             need_of(request));
     }
     struct rf_without without;
-    const struct rf_batch *batches = NULL;
+    const struct rf_batch *batches = nullptr;
     if (exclude(request, group, &without) &&
         (!wants_next || rf_api_find_next(call, request->context, group, &next))) {
         struct rf_slice texts[RF_WIRE_KEYS_MAX];
@@ -321,14 +321,14 @@ void rf_v1_match_many(const struct rf_request *request)
             texts[i] = key_at(keys, i);
         }
         batches = rf_api_match_keys(call, &without, next, texts, json_array_size(keys));
-        if (batches != NULL && !is_simulated) {
+        if (batches != nullptr && !is_simulated) {
             rf_api_count_keys(request->context, without.group, texts, json_array_size(keys));
         }
     }
-    if (batches != NULL) {
+    if (batches != nullptr) {
         call->reply.version =
             (struct rf_version){request->context->info->instance, without.group->version};
-        rf_api_set_version(call, next != NULL ? next : without.group);
+        rf_api_set_version(call, next != nullptr ? next : without.group);
         struct rf_writer *out = rf_request_reply_json(request);
         rf_write(out, "{\"owners\":[");
         for (size_t i = 0; i < json_array_size(keys); i++) {
@@ -337,7 +337,8 @@ void rf_v1_match_many(const struct rf_request *request)
         rf_write(out, wants_next ? "],\"next_owners\":[" : "");
         for (size_t i = 0; wants_next && i < json_array_size(keys); i++) {
             rf_write_comma(out);
-            write_next_owner(out, next != NULL ? rf_group_slot(next, batches[1].slots[i]) : NULL);
+            write_next_owner(out,
+                             next != nullptr ? rf_group_slot(next, batches[1].slots[i]) : nullptr);
         }
         rf_write(out, "]");
         end_owners(request, out, without.group);
@@ -356,10 +357,10 @@ void rf_v1_owners(const struct rf_request *request)
     }
     const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
     uint16_t slots[RF_WIRE_OWNERS_MAX];
-    const size_t count =
-        group == NULL ? 0
-                      : rf_api_owners(request->call, request->context, group,
-                                      rf_request_param(request, "key"), wanted, is_across, slots);
+    const size_t count = group == nullptr ? 0
+                                          : rf_api_owners(request->call, request->context, group,
+                                                          rf_request_param(request, "key"), wanted,
+                                                          is_across, slots);
     if (count == 0) {
         return;
     }
@@ -377,13 +378,13 @@ void rf_v1_hot_keys(const struct rf_request *request)
     /* Comparing a key with the list is a cheap way to test guesses, so a reader may not. */
     const bool has_key = rf_request_has_query(request, "key");
     if (has_key && !rf_rpc_authorize(request->call, request->context, RF_ACCESS_MONITOR,
-                                     (struct rf_slice){0})) {
+                                     (struct rf_slice){})) {
         return;
     }
     struct rf_hot_list list;
     const struct rf_group *group = rf_api_find_hot_keys(request->call, request->context,
                                                         rf_request_param(request, "group"), &list);
-    if (group == NULL) {
+    if (group == nullptr) {
         return;
     }
     const struct rf_slice wanted = rf_request_query(request, "key");
@@ -407,10 +408,10 @@ void rf_v1_hot_keys(const struct rf_request *request)
 void rf_v1_explain(const struct rf_request *request)
 {
     const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
-    if (group != NULL && !rf_ring_has_shares(group->ring)) {
+    if (group != nullptr && !rf_ring_has_shares(group->ring)) {
         group = rf_api_with_shares(request->call, request->context, group, true);
     }
-    if (group == NULL) {
+    if (group == nullptr) {
         return;
     }
     const uint64_t hash =
@@ -459,7 +460,7 @@ static void encode_groups(struct rf_writer *out, const struct rf_body_view *view
     rf_write(out, ",\"groups\":[");
     struct rf_group_list list = rf_group_list(catalog, view->readable, rf_slice_text(""));
     const struct rf_group *group;
-    while (!out->has_failed && (group = rf_group_list_next(&list)) != NULL) {
+    while (!out->has_failed && (group = rf_group_list_next(&list)) != nullptr) {
         if (rf_member_filter_is_set(&view->filter) && !rf_group_has_match(group, &view->filter)) {
             continue;
         }
@@ -512,7 +513,7 @@ static void encode_update(struct rf_writer *out, const struct rf_body_view *view
     rf_write(out, "],\"members\":[");
     struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(""), view->base);
     const struct rf_member *member;
-    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
+    while (!out->has_failed && (member = rf_group_next(&cursor)) != nullptr) {
         rf_write_comma(out);
         rf_body_write_member(out, view, member, cursor.value, begin_member);
         rf_write(out, "}");
@@ -535,7 +536,7 @@ static void watch_group(const struct rf_request *request)
     struct rf_rpc *call = request->call;
     call->method = RF_METHOD_WATCH;
     if (rf_rpc_follow(call, request->context, rf_request_param(request, "group"),
-                      rf_request_query(request, "since"), &format) != NULL) {
+                      rf_request_query(request, "since"), &format) != nullptr) {
         (void)rf_rpc_reply_events(call);
     } else if (rf_rpc_needs_heartbeat(call) ||
                (call->reply.status == 0 && !rf_rpc_awaits_body(call))) {
@@ -559,7 +560,7 @@ static void encode_group(struct rf_writer *out, const struct rf_body_view *view)
     rf_write_format(out, ",\"omitted\":{\"failed\":%zu,\"left\":%zu},\"members\":[",
                     list.failed.omitted_count, list.left.omitted_count);
     const struct rf_member *member;
-    while (!out->has_failed && (member = rf_member_list_next(&list)) != NULL) {
+    while (!out->has_failed && (member = rf_member_list_next(&list)) != nullptr) {
         rf_write_comma(out);
         rf_body_write_member(out, view, member, rf_member_list_version(&list), begin_member);
         write_share(out, group, member);
@@ -604,7 +605,7 @@ void rf_v1_group(const struct rf_request *request)
     }
     const struct rf_group *group = rf_api_with_shares(
         call, context, rf_api_get_group(request, RF_NEED_MEMBERS), wants_shares && !wants_delta);
-    if (group == NULL) {
+    if (group == nullptr) {
         return;
     }
     struct rf_body_view view = rf_rpc_view(call, context, group);
@@ -625,12 +626,12 @@ void rf_v1_member(const struct rf_request *request)
     }
     const struct rf_group *group = rf_api_get_group(request, RF_NEED_MEMBERS);
     const struct rf_member *member =
-        group == NULL
-            ? NULL
+        group == nullptr
+            ? nullptr
             : rf_api_find_member(call, request->context, rf_request_param(request, "group"),
                                  rf_request_param(request, "id"), &group);
     member = rf_api_member_with_share(call, request->context, member, wants_shares, &group);
-    if (member != NULL) {
+    if (member != nullptr) {
         struct rf_writer *out = rf_request_reply_json(request);
         begin_member(out, member);
         write_share(out, group, member);

@@ -37,7 +37,7 @@ static void disconnect(struct rf_check *check)
     }
     if (check->phase != RF_CHECK_IDLE) {
         rf_http_request_free(check->request);
-        check->request = NULL;
+        check->request = nullptr;
         (void)close(check->fd);
         check->phase = RF_CHECK_IDLE;
     }
@@ -45,9 +45,9 @@ static void disconnect(struct rf_check *check)
 
 static void end_lookup(struct rf_check *check)
 {
-    lookups_count -= check->lookup != NULL;
+    lookups_count -= check->lookup != nullptr;
     rf_lookup_free(check->lookup);
-    check->lookup = NULL;
+    check->lookup = nullptr;
 }
 
 void rf_check_fini(struct rf_check *check)
@@ -94,7 +94,7 @@ void rf_check_set_addresses(struct rf_check *check, const struct rf_address *add
 
 static bool is_resolved(const struct rf_check *check)
 {
-    return check->no_address_reason != NULL;
+    return check->no_address_reason != nullptr;
 }
 
 static bool is_lookup_due(const struct rf_check *check, uint64_t now_ns)
@@ -113,12 +113,12 @@ static bool is_lookup_due(const struct rf_check *check, uint64_t now_ns)
 /* Runs between attempts only, because it changes the addresses. */
 static void resolve(struct rf_check *check, uint64_t now_ns)
 {
-    if (check->lookup == NULL && is_lookup_due(check, now_ns)) {
-        lookups_count += rf_lookup_start(&check->target.address, -1, &check->lookup, NULL) == 0;
+    if (check->lookup == nullptr && is_lookup_due(check, now_ns)) {
+        lookups_count += rf_lookup_start(&check->target.address, -1, &check->lookup, nullptr) == 0;
     }
     struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX];
     const int found =
-        check->lookup == NULL ? -EINPROGRESS : rf_lookup_take(check->lookup, addresses, NULL);
+        check->lookup == nullptr ? -EINPROGRESS : rf_lookup_take(check->lookup, addresses, nullptr);
     if (found == -EINPROGRESS) {
         return;
     }
@@ -171,7 +171,7 @@ static void stay_half_open(int fd)
 static int dial(struct rf_check *check)
 {
     check->fd = rf_connect_start(&check->addresses[check->address_index],
-                                 check->target.kind == RF_CHECK_TCP ? stay_half_open : NULL);
+                                 check->target.kind == RF_CHECK_TCP ? stay_half_open : nullptr);
     if (check->fd < 0) {
         return check->fd;
     }
@@ -201,7 +201,7 @@ static void try_others(struct rf_check *check, int code)
 static void step_request(struct rf_check *check)
 {
     const struct rf_http_progress progress = rf_http_request_step(check->request);
-    if (check->phase == RF_CHECK_READING && progress.verdict != NULL) {
+    if (check->phase == RF_CHECK_READING && progress.verdict != nullptr) {
         check->phase = RF_CHECK_DISCARDING;
         count(check, progress.verdict[0] == '\0' ? RF_CHECK_PASSED : RF_CHECK_ERROR,
               progress.verdict);
@@ -215,7 +215,7 @@ static void step_request(struct rf_check *check)
 static void start_request(struct rf_check *check)
 {
     check->request = rf_http_request_new(&check->target, check->fd);
-    if (check->request == NULL) { /* a local shortage: the attempt does not count */
+    if (check->request == nullptr) { /* a local shortage: the attempt does not count */
         check->shortage = -ENOMEM;
         disconnect(check);
         return;
@@ -226,7 +226,7 @@ static void start_request(struct rf_check *check)
 
 static void measure_rtt(struct rf_check *check)
 {
-    struct tcp_info info = {0};
+    struct tcp_info info = {};
     socklen_t size = sizeof(info);
     (void)getsockopt(check->fd, IPPROTO_TCP, TCP_INFO, &info, &size); /* or it stays 0 */
     check->rtt_ns = info.tcpi_rtt * (RF_MS / 1000);
@@ -285,7 +285,7 @@ uint64_t rf_check_deadline_ns(const struct rf_check *check)
     if (!is_resolved(check)) {
         return poll_ns;
     }
-    return rf_earlier(next_attempt_ns(check), check->lookup != NULL ? poll_ns : UINT64_MAX);
+    return rf_earlier(next_attempt_ns(check), check->lookup != nullptr ? poll_ns : UINT64_MAX);
 }
 
 static void end_attempt(struct rf_check *check)

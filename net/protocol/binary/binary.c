@@ -51,9 +51,9 @@ enum rf_access rf_binary_access(enum rf_wire_op op)
 static void end_batch(struct rf_peer *peer)
 {
     struct rf_binary_state *state = peer->state;
-    if (state != NULL) {
+    if (state != nullptr) {
         free(state->batch);
-        state->batch = NULL;
+        state->batch = nullptr;
     }
 }
 
@@ -88,7 +88,7 @@ static enum answer answer_one(struct run *run, const struct request *request)
 /* Always closes: after a bad header, the start of the next frame is unknown. */
 static enum answer refuse_header(struct run *run, const struct rf_wire_header *header)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = rf_wire_request_header_check(header, &err);
     enum answer answer = reply_refused(run, header, code, &err);
     count_requests(run, RF_METHOD_UNKNOWN, run->code, answer != NO_SPACE);
@@ -108,7 +108,7 @@ static enum rf_protocol_status answer_all(struct run *run)
         const uint8_t *frame = run->in + run->consumed;
         struct request request = {rf_wire_header_load(frame), frame + RF_WIRE_HEADER_SIZE};
         enum answer answer;
-        if (rf_wire_request_header_check(&request.header, NULL) < 0) {
+        if (rf_wire_request_header_check(&request.header, nullptr) < 0) {
             answer = refuse_header(run, &request.header);
         } else if (left - RF_WIRE_HEADER_SIZE < request.header.payload_size) {
             run->need = RF_WIRE_HEADER_SIZE + request.header.payload_size;
@@ -129,7 +129,7 @@ static enum rf_protocol_status answer_all(struct run *run)
 /* Returns whether the preface is complete and valid. */
 static bool take_preface(struct run *run, enum rf_protocol_status *ret_status)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = rf_wire_preface_check(run->in, run->in_size, &err);
     if (code == 0) {
         run->peer->client_state.binary_phase = REQUESTS;
@@ -157,8 +157,8 @@ static bool take_preface(struct run *run, enum rf_protocol_status *ret_status)
 static enum rf_protocol_status announce_revocation(struct run *run)
 {
     const struct rf_wire_header none = {.op = RF_WIRE_NONE};
-    struct rf_error err = {0};
-    if (rf_authorize(run->context, run->peer->token, RF_ACCESS_LIST, (struct rf_slice){0}, &err) ==
+    struct rf_error err = {};
+    if (rf_authorize(run->context, run->peer->token, RF_ACCESS_LIST, (struct rf_slice){}, &err) ==
         0) {
         (void)rf_error_set(&err, -EACCES,
                            "the token has lost a grant that a watch or a lease needs; restore "
@@ -200,7 +200,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
     size_t written = 0;
     /* The replies to writes that have ended come first. */
     const bool has_space =
-        peer->state == NULL || rf_binary_leases_step(peer, context, out, out_size, &written);
+        peer->state == nullptr || rf_binary_leases_step(peer, context, out, out_size, &written);
     run.written = written;
     if (!has_space) {
         run.need = RF_WIRE_LEASE_REPLY_SIZE_MAX;
@@ -227,7 +227,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
                                               .need = run.need,
                                               .work = run.work,
                                               .is_turn_over = run.is_turn_over};
-    if (RF_UNLIKELY(peer->state != NULL) && status != RF_PROTOCOL_CLOSE && !run.is_turn_over) {
+    if (RF_UNLIKELY(peer->state != nullptr) && status != RF_PROTOCOL_CLOSE && !run.is_turn_over) {
         ret_result->deadline_ns = rf_binary_leases_deadline_ns(peer, context->now_ns);
     }
     if (RF_UNLIKELY(run.awaits_ring)) {

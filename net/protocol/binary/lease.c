@@ -39,7 +39,7 @@ static size_t encode(uint8_t *out, enum rf_wire_op op, uint32_t request_id,
         .result = results[step->code],
         .instance = step->instance,
         .ttl_s = (uint16_t)step->ttl_s,
-        .message = rf_slice_text(step->message != NULL ? step->message : ""),
+        .message = rf_slice_text(step->message != nullptr ? step->message : ""),
     };
     return rf_wire_lease_reply_encode(out, op, request_id, &reply);
 }
@@ -56,7 +56,8 @@ static void end_call(struct rf_binary_state *state, struct call *call, enum rf_c
 struct rf_binary_state *rf_binary_state_of(struct rf_peer *peer,
                                            const struct rf_service_context *context)
 {
-    if (peer->state == NULL && (peer->state = malloc(sizeof(struct rf_binary_state))) != NULL) {
+    if (peer->state == nullptr &&
+        (peer->state = malloc(sizeof(struct rf_binary_state))) != nullptr) {
         *(struct rf_binary_state *)peer->state =
             (struct rf_binary_state){.writes = context->writes,
                                      .requests = &context->counters->requests,
@@ -69,13 +70,13 @@ static int start(struct rf_peer *peer, const struct rf_service_context *context,
                  const struct rf_lease_request *request, uint32_t request_id, struct rf_error *err)
 {
     struct rf_binary_state *state = rf_binary_state_of(peer, context);
-    if (state != NULL && state->calls_count == RF_BINARY_LEASES_MAX) {
+    if (state != nullptr && state->calls_count == RF_BINARY_LEASES_MAX) {
         return rf_error_set(err, RF_ELIMIT,
                             "this connection has %d pending writes, the limit; wait for a reply",
                             RF_BINARY_LEASES_MAX);
     }
-    struct call *call = state != NULL ? malloc(sizeof(*call)) : NULL;
-    if (call == NULL) {
+    struct call *call = state != nullptr ? malloc(sizeof(*call)) : nullptr;
+    if (call == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for a write; retry on another registry");
     }
     *call = (struct call){.request_id = request_id};
@@ -99,7 +100,7 @@ size_t rf_binary_lease_start(struct rf_peer *peer, const struct rf_service_conte
     const struct rf_write_caller caller = {.client_state = &peer->client_state,
                                            .token = peer->token};
     struct rf_write_step step;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (!rf_service_renew_lease(context, &caller, request, &step)) {
         const int code = start(peer, context, request, request_id, &err);
         if (code == 0) {
@@ -121,7 +122,7 @@ bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context
         return true;
     }
     uint64_t wake_ns = UINT64_MAX;
-    for (struct rf_list_link *next = state->calls.first; next != NULL;) {
+    for (struct rf_list_link *next = state->calls.first; next != nullptr;) {
         struct call *call = RF_CONTAINER(next, struct call, link);
         next = next->next;
         if (out_size - *written < RF_WIRE_LEASE_REPLY_SIZE_MAX) {
@@ -145,14 +146,14 @@ bool rf_binary_leases_are_authorized(const struct rf_peer *peer,
                                      const struct rf_service_context *context)
 {
     const struct rf_binary_state *state = peer->state;
-    if (state == NULL) {
+    if (state == nullptr) {
         return true;
     }
     if (!rf_service_may_hold_leases(context, peer->token, &peer->client_state)) {
         return false;
     }
     RF_LIST_EACH(call, &state->calls, struct call, link) {
-        if (rf_service_reauthorize_lease(context, peer->token, call->pending, NULL) < 0) {
+        if (rf_service_reauthorize_lease(context, peer->token, call->pending, nullptr) < 0) {
             return false;
         }
     }
@@ -162,7 +163,7 @@ bool rf_binary_leases_are_authorized(const struct rf_peer *peer,
 uint64_t rf_binary_leases_deadline_ns(const struct rf_peer *peer, uint64_t now_ns)
 {
     const struct rf_binary_state *state = peer->state;
-    if (state == NULL || state->calls_count == 0) {
+    if (state == nullptr || state->calls_count == 0) {
         return 0;
     }
     return state->is_woken ? now_ns : state->wake_ns;
@@ -171,14 +172,14 @@ uint64_t rf_binary_leases_deadline_ns(const struct rf_peer *peer, uint64_t now_n
 void rf_binary_leases_end(struct rf_peer *peer)
 {
     struct rf_binary_state *state = peer->state;
-    if (state == NULL) {
+    if (state == nullptr) {
         return;
     }
-    while (state->calls.first != NULL) {
+    while (state->calls.first != nullptr) {
         struct call *call = RF_CONTAINER(state->calls.first, struct call, link);
         end_call(state, call, RF_CODE_CANCELLED);
     }
     free(state->batch);
     free(state);
-    peer->state = NULL;
+    peer->state = nullptr;
 }

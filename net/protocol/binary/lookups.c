@@ -35,11 +35,11 @@ static const struct rf_group *find_group(struct run *run, struct rf_slice name)
         run->group_name = name;
         run->found = rf_service_use(run->context, name, RF_NEED_OWNER);
         struct rf_client_state *client_state = &run->peer->client_state;
-        if (RF_UNLIKELY(run->found.unbuilt != NULL) && !client_state->awaits_ring) {
+        if (RF_UNLIKELY(run->found.unbuilt != nullptr) && !client_state->awaits_ring) {
             rf_counter_add(&run->context->counters->ring_misses, 1);
             client_state->ring_since_s = (uint16_t)(run->context->now_ns / RF_S);
         }
-        client_state->awaits_ring = run->found.unbuilt != NULL;
+        client_state->awaits_ring = run->found.unbuilt != nullptr;
     }
     run->mark = rf_reply_mark_of(run->found.state);
     return run->found.group;
@@ -53,15 +53,15 @@ static const uint8_t *batch_end(const struct run *run)
 
 static inline bool may_read(const struct run *run, struct rf_slice group)
 {
-    return RF_LIKELY(run->context->authorizer == NULL) ||
-           rf_authorize(run->context, run->peer->token, RF_ACCESS_READ, group, NULL) == 0;
+    return RF_LIKELY(run->context->authorizer == nullptr) ||
+           rf_authorize(run->context, run->peer->token, RF_ACCESS_READ, group, nullptr) == 0;
 }
 
 /* Records lookups that were authorized and answered without answer_one (binary.c). */
 static void count_answered(struct run *run, size_t count)
 {
     run->answered += count;
-    if (RF_UNLIKELY(run->context->authorizer != NULL) && count > 0) {
+    if (RF_UNLIKELY(run->context->authorizer != nullptr) && count > 0) {
         rf_note_access(&run->peer->client_state, run->peer->token, RF_ACCESS_READ);
         rf_count_insecure(run->context, run->peer->token, RF_ACCESS_READ, count);
     }
@@ -245,9 +245,9 @@ static enum answer answer_by_table(struct run *run)
  */
 static bool find_group_with_table(struct run *run, const struct request *first)
 {
-    struct rf_wire_match_request match = {0};
+    struct rf_wire_match_request match = {};
     if (first->header.op != RF_WIRE_MATCH ||
-        rf_wire_match_request_decode(first->payload, first->header.payload_size, &match, NULL) <
+        rf_wire_match_request_decode(first->payload, first->header.payload_size, &match, nullptr) <
             0) {
         return false;
     }
@@ -258,8 +258,9 @@ static bool find_group_with_table(struct run *run, const struct request *first)
     if (has_next && !is_same(next + RF_WIRE_HEADER_SIZE, first->payload, name_size)) {
         return false;
     }
-    const struct rf_group *group = may_read(run, match.group) ? find_group(run, match.group) : NULL;
-    return group != NULL && rf_ring_has_table_inline(group->ring);
+    const struct rf_group *group =
+        may_read(run, match.group) ? find_group(run, match.group) : nullptr;
+    return group != nullptr && rf_ring_has_table_inline(group->ring);
 }
 
 /* ---- single keys in any groups ---- */
@@ -283,7 +284,7 @@ __attribute__((always_inline)) static inline int decode_lookup(struct lookup_req
     request->owners_count = 1;
     ret_lookup->is_in_zone = false;
     if (RF_LIKELY(op == RF_WIRE_MATCH)) {
-        struct rf_wire_match_request match = {0};
+        struct rf_wire_match_request match = {};
         const int code = rf_wire_match_request_decode(payload, size, &match, err);
         *ret_group = match.group;
         ret_lookup->key = match.key;
@@ -291,7 +292,7 @@ __attribute__((always_inline)) static inline int decode_lookup(struct lookup_req
         return code;
     }
     if (op == RF_WIRE_MATCH_WITH) {
-        struct rf_wire_match_with_request match = {0};
+        struct rf_wire_match_with_request match = {};
         const int code = rf_wire_match_with_request_decode(payload, size, &match, err);
         request->options = match.options;
         *ret_group = match.group;
@@ -300,7 +301,7 @@ __attribute__((always_inline)) static inline int decode_lookup(struct lookup_req
         ret_lookup->is_in_zone = match.options.zone.size > 0;
         return code;
     }
-    struct rf_wire_owners_request owners = {0};
+    struct rf_wire_owners_request owners = {};
     const int code = rf_wire_owners_request_decode(payload, size, &owners, err);
     const bool is_simple = op == RF_WIRE_OWNERS && owners.count <= RF_PIPELINE_OWNERS_MAX;
     request->owners_count = owners.count;
@@ -331,12 +332,12 @@ __attribute__((noinline)) static void parse_lookups(const struct run *run,
         request->frame = (struct request){rf_wire_header_load(at), at + RF_WIRE_HEADER_SIZE};
         at += RF_WIRE_HEADER_SIZE;
         if (!rf_binary_is_lookup(header->op) || header->payload_size > (size_t)(end - at) ||
-            rf_wire_request_header_check(header, NULL) < 0) {
+            rf_wire_request_header_check(header, nullptr) < 0) {
             break;
         }
         at += header->payload_size;
         struct rf_slice *name = &pipeline->names[count];
-        const int code = decode_lookup(request, name, &pipeline->lookups[count], NULL);
+        const int code = decode_lookup(request, name, &pipeline->lookups[count], nullptr);
         if (RF_UNLIKELY(is_busy) &&
             (!is_light(header) || request->owners_count > RF_LIGHT_OWNERS_MAX)) {
             break;
@@ -359,10 +360,10 @@ enum answer rf_binary_fail_lookup(struct run *run, const struct request *request
         return reply_refused(run, &request->header, code, &err);
     }
     const struct rf_group *group = find_group(run, name);
-    RF_ASSERT(group == NULL);
+    RF_ASSERT(group == nullptr);
     const enum answer answer = reply_result(run, &request->header, &run->found);
     if (answer == ANSWERED && request->header.op == RF_WIRE_MATCH) {
-        rf_service_count(run->context, NULL, 1);
+        rf_service_count(run->context, nullptr, 1);
     }
     return answer;
 }
@@ -428,7 +429,7 @@ static enum answer answer_found(struct run *run, const struct lookup_request *re
     if (RF_UNLIKELY(run->peer->client_state.awaits_ring)) {
         /* The next lookup without a ring starts a new wait. */
         run->peer->client_state.awaits_ring = false;
-        run->group_name = (struct rf_slice){0};
+        run->group_name = (struct rf_slice){};
     }
     run->consumed += RF_WIRE_HEADER_SIZE + header->payload_size;
     rf_service_count(run->context, group, 1);
@@ -458,7 +459,7 @@ __attribute__((noinline)) static size_t answer_usual(struct run *run,
         const struct rf_wire_header *header = &requests[i].frame.header;
         const struct rf_group *group = pipeline->groups[i];
         const struct rf_lookup *lookup = &pipeline->lookups[i];
-        if (RF_UNLIKELY(group == NULL || header->op != RF_WIRE_MATCH ||
+        if (RF_UNLIKELY(group == nullptr || header->op != RF_WIRE_MATCH ||
                         lookup->mark != RF_REPLY_MARK_NONE || lookup->owner->size == 0)) {
             break;
         }
@@ -503,7 +504,7 @@ __attribute__((noinline)) static enum answer answer_by_pipeline(struct run *run,
             continue;
         }
         run->work += pipeline.lookups[i].work;
-        if (RF_LIKELY(pipeline.groups[i] != NULL)) {
+        if (RF_LIKELY(pipeline.groups[i] != nullptr)) {
             answer = answer_found(run, &requests[i], pipeline.groups[i], &pipeline.lookups[i]);
             found_count += answer == ANSWERED;
         } else {
@@ -560,7 +561,7 @@ __attribute__((noinline, flatten)) static size_t hash_keys(const struct rf_place
 static enum answer refuse_match_many(struct run *run, const struct request *request)
 {
     struct rf_wire_match_many_request many;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = rf_wire_match_many_request_decode(request->payload, request->header.payload_size,
                                                  &many, &err);
     RF_ASSERT(code < 0);
@@ -582,8 +583,8 @@ __attribute__((noinline)) static enum answer answer_in_turns(struct run *run,
         return refuse_match_many(run, request);
     }
     struct rf_binary_state *state = rf_binary_state_of(run->peer, run->context);
-    if (state == NULL ||
-        (state->batch == NULL && (state->batch = calloc(1, sizeof(*state->batch))) == NULL)) {
+    if (state == nullptr ||
+        (state->batch == nullptr && (state->batch = calloc(1, sizeof(*state->batch))) == nullptr)) {
         return reply_no_memory(run, request);
     }
     struct rf_batch *batch = state->batch;
@@ -605,12 +606,12 @@ enum answer rf_binary_answer_match_many(struct run *run, const struct request *r
     const uint8_t *payload = request->payload;
     const size_t payload_size = request->header.payload_size;
     struct rf_wire_match_many_request many;
-    if (rf_wire_match_many_head_decode(payload, payload_size, &many, NULL) < 0) {
+    if (rf_wire_match_many_head_decode(payload, payload_size, &many, nullptr) < 0) {
         return refuse_match_many(run, request);
     }
     const struct rf_group *group = find_group(run, many.group);
-    if (group == NULL) {
-        return rf_wire_match_many_request_decode(payload, payload_size, &many, NULL) < 0
+    if (group == nullptr) {
+        return rf_wire_match_many_request_decode(payload, payload_size, &many, nullptr) < 0
                    ? refuse_match_many(run, request)
                    : reply_result(run, &request->header, &run->found);
     }

@@ -31,7 +31,7 @@ static enum answer end_page(struct run *run, struct rf_wire_list *list, bool is_
 enum answer rf_binary_answer_members(struct run *run, const struct request *request)
 {
     struct rf_wire_members_request members;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = rf_wire_members_request_decode(request->payload, request->header.payload_size,
                                               &members, &err);
     if (code < 0) {
@@ -41,7 +41,7 @@ enum answer rf_binary_answer_members(struct run *run, const struct request *requ
         rf_service_find(run->context->catalog, members.group, RF_NEED_MEMBERS);
     const struct rf_group *group = found.group;
     run->mark = rf_reply_mark_of(found.state);
-    if (group == NULL) {
+    if (group == nullptr) {
         return reply_result(run, &request->header, &found);
     }
     struct rf_wire_list list;
@@ -51,7 +51,8 @@ enum answer rf_binary_answer_members(struct run *run, const struct request *requ
         return no_space(run, RF_WIRE_PAGE_SIZE_MAX);
     }
     struct rf_tree_cursor cursor = rf_group_members(group, members.after, 0);
-    for (const struct rf_member *member; code == 0 && (member = rf_group_next(&cursor)) != NULL;) {
+    for (const struct rf_member *member;
+         code == 0 && (member = rf_group_next(&cursor)) != nullptr;) {
         code = rf_wire_members_reply_add(&list, member);
     }
     return end_page(run, &list, code < 0);
@@ -61,7 +62,7 @@ enum answer rf_binary_answer_groups(struct run *run, const struct request *reque
 {
     const struct rf_catalog *catalog = run->context->catalog;
     struct rf_slice after;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code =
         rf_wire_groups_request_decode(request->payload, request->header.payload_size, &after, &err);
     if (code < 0) {
@@ -80,7 +81,7 @@ enum answer rf_binary_answer_groups(struct run *run, const struct request *reque
     struct rf_group_list groups =
         rf_group_list(catalog, rf_readable_groups(run->context, run->peer->token), after);
     for (const struct rf_group *group;
-         code == 0 && (group = rf_group_list_next(&groups)) != NULL;) {
+         code == 0 && (group = rf_group_list_next(&groups)) != nullptr;) {
         const struct rf_wire_group entry = {.name = rf_slice_text(group->name),
                                             .members_count = (uint32_t)group->members_count,
                                             .in_ring_count = (uint32_t)group->in_ring_count,
@@ -98,7 +99,7 @@ enum answer rf_binary_answer_groups(struct run *run, const struct request *reque
 
 enum answer rf_binary_answer_info(struct run *run, const struct request *request)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = rf_wire_info_request_decode(request->header.payload_size, &err);
     if (code < 0) {
         return reply_refused(run, &request->header, code, &err);
@@ -112,14 +113,14 @@ enum answer rf_binary_answer_info(struct run *run, const struct request *request
 
 enum answer rf_binary_answer_ping(struct run *run, const struct request *request)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     size_t payload_size = request->header.payload_size;
     int code = rf_wire_ping_request_decode(payload_size, &err);
     if (code < 0) {
         return reply_refused(run, &request->header, code, &err);
     }
     /* Clients use PING to find a registry that is current. */
-    run->mark = rf_reply_mark_of(rf_catalog_state(run->context->catalog, NULL));
+    run->mark = rf_reply_mark_of(rf_catalog_state(run->context->catalog, nullptr));
     size_t size =
         rf_wire_frame_encode(out_at(run), out_space(run), RF_WIRE_PING, RF_WIRE_OK,
                              request->header.request_id, rf_slice(request->payload, payload_size));
@@ -129,7 +130,7 @@ enum answer rf_binary_answer_ping(struct run *run, const struct request *request
 enum answer rf_binary_answer_watch(struct run *run, const struct request *request)
 {
     struct rf_wire_watch_request watch = {.group = RF_SLICE(RF_REGISTRY_GROUP)};
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = request->header.op == RF_WIRE_REGISTRIES
                    ? 0
                    : rf_wire_watch_request_decode(request->payload, request->header.payload_size,
@@ -150,7 +151,7 @@ enum answer rf_binary_answer_lease(struct run *run, const struct request *reques
 {
     const struct rf_wire_header *header = &request->header;
     struct rf_wire_lease_request lease;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = rf_wire_lease_request_decode(header->op, request->payload, header->payload_size,
                                             &lease, &err);
     if (code < 0) {
@@ -182,7 +183,7 @@ enum answer rf_binary_answer_gossip(struct run *run, const struct request *reque
 {
     const struct rf_wire_header *header = &request->header;
     const char *address = atomic_load_explicit(&run->context->info->gossip, memory_order_acquire);
-    if (address == NULL) {
+    if (address == nullptr) {
         return reply_error(run, header, RF_CODE_UNAVAILABLE,
                            "the registry has no gossip address yet");
     }
@@ -194,7 +195,7 @@ enum answer rf_binary_answer_gossip(struct run *run, const struct request *reque
 
 enum answer rf_binary_answer_unknown(struct run *run, const struct request *request)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     (void)rf_error_set(&err, RF_EUNSUPPORTED, "operation %u is unknown; supported are 1..%d",
                        request->header.op, RF_WIRE_OWNERS_ACROSS_ZONES);
     return reply_error(run, &request->header, RF_CODE_UNIMPLEMENTED, err.text);

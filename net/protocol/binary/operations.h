@@ -110,7 +110,7 @@ static inline enum answer reply_result(struct run *run, const struct rf_wire_hea
 {
     const uint16_t waited_s =
         (uint16_t)(run->context->now_ns / RF_S - run->peer->client_state.ring_since_s);
-    run->awaits_ring = result->unbuilt != NULL && waited_s <= RF_RING_WAIT_MS / 1000;
+    run->awaits_ring = result->unbuilt != nullptr && waited_s <= RF_RING_WAIT_MS / 1000;
     if (run->awaits_ring) {
         return no_space(run, 1);
     }
@@ -131,10 +131,10 @@ static inline enum answer reply_refused(struct run *run, const struct rf_wire_he
 static inline bool admit(struct run *run, const struct request *request, enum rf_access access,
                          enum answer *ret_answer)
 {
-    struct rf_wire_match_request head = {0}; /* the handler refuses a malformed group */
+    struct rf_wire_match_request head = {}; /* the handler refuses a malformed group */
     if (access == RF_ACCESS_READ &&
-        rf_wire_match_request_decode(request->payload, request->header.payload_size, &head, NULL) <
-            0) {
+        rf_wire_match_request_decode(request->payload, request->header.payload_size, &head,
+                                     nullptr) < 0) {
         return true;
     }
     struct rf_error err; /* not cleared, which would cost more than a lookup */

@@ -33,7 +33,7 @@ int rf_binary_watch_start(struct rf_peer *peer, const struct rf_service_context 
                           const struct rf_wire_header *header, struct rf_error *err)
 {
     struct binary_watch *binary = calloc(1, sizeof(*binary));
-    if (binary == NULL) {
+    if (binary == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for a new watch; retry later");
     }
     binary->request_id = header->request_id;
@@ -53,7 +53,7 @@ int rf_binary_watch_start(struct rf_peer *peer, const struct rf_service_context 
 static bool fits(const struct cached_page *page, const struct rf_watch_cursor *cursor,
                  const struct rf_group *group)
 {
-    return !cursor->is_in_progress && group != NULL && page->after.version == group->version &&
+    return !cursor->is_in_progress && group != nullptr && page->after.version == group->version &&
            !page->after.is_absent && page->before.version == cursor->version &&
            page->before.is_absent == cursor->is_absent;
 }
@@ -62,7 +62,7 @@ static void store_page(void **cache, const struct rf_watch_cursor *before,
                        const struct rf_watch_cursor *after, const uint8_t *frame, size_t size)
 {
     struct cached_page *page = realloc(*cache, sizeof(*page) + size);
-    if (page == NULL) { /* later watchers encode their own */
+    if (page == nullptr) { /* later watchers encode their own */
         free(*cache);
     } else {
         page->before = *before;
@@ -79,8 +79,8 @@ static size_t write_page(struct binary_watch *binary, const struct rf_group *gro
                          const struct rf_service_context *context, uint8_t *out, size_t space)
 {
     void **cache = rf_watch_cache(&binary->watch);
-    const struct cached_page *page = cache == NULL ? NULL : *cache;
-    if (page != NULL && fits(page, &binary->cursor, group)) {
+    const struct cached_page *page = cache == nullptr ? nullptr : *cache;
+    if (page != nullptr && fits(page, &binary->cursor, group)) {
         if (space < page->size) {
             return 0;
         }
@@ -93,7 +93,7 @@ static size_t write_page(struct binary_watch *binary, const struct rf_group *gro
     const struct rf_watch_cursor before = binary->cursor;
     size_t size = rf_watch_page_encode(&binary->cursor, group, context->catalog,
                                        context->info->instance, binary->request_id, out, space);
-    if (size > 0 && cache != NULL && group != NULL && !before.is_in_progress &&
+    if (size > 0 && cache != nullptr && group != nullptr && !before.is_in_progress &&
         !binary->cursor.is_in_progress) {
         store_page(cache, &before, &binary->cursor, out, size);
     }
@@ -106,7 +106,7 @@ static size_t write_registries(struct binary_watch *binary, const struct rf_grou
 {
     char text[REGISTRIES_TEXT_SIZE];
     char *at = text;
-    RF_TREE_EACH(struct rf_member, member, group != NULL ? group->members : NULL) {
+    RF_TREE_EACH(struct rf_member, member, group != nullptr ? group->members : nullptr) {
         if (strlen(member->addr) + 1 >= sizeof(text) - (size_t)(at - text)) {
             break;
         }
@@ -119,8 +119,8 @@ static size_t write_registries(struct binary_watch *binary, const struct rf_grou
                              rf_slice(text, (size_t)(at - text)));
     if (size > 0) {
         binary->cursor = (struct rf_watch_cursor){.has_sent = true,
-                                                  .is_absent = group == NULL,
-                                                  .version = group != NULL ? group->version : 0};
+                                                  .is_absent = group == nullptr,
+                                                  .version = group != nullptr ? group->version : 0};
     }
     return size;
 }
@@ -130,7 +130,7 @@ enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
                                          size_t out_size, struct rf_protocol_result *ret_result)
 {
     struct binary_watch *binary = (struct binary_watch *)rf_watch_first_due(&peer->client_state);
-    RF_ASSERT(binary != NULL);
+    RF_ASSERT(binary != nullptr);
     const struct rf_group *group = rf_watch_group(&binary->watch, context->catalog);
     *ret_result = (struct rf_protocol_result){
         .deadline_ns = rf_binary_leases_deadline_ns(peer, context->now_ns)};
@@ -168,7 +168,7 @@ bool rf_binary_watches_are_authorized(const struct rf_peer *peer,
                                            &peer->client_state.other_watches};
     for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
         RF_LIST_EACH(watch, lists[i], struct rf_watch, in_client_state) {
-            if (rf_authorize(context, peer->token, RF_ACCESS_READ, rf_watch_name(watch), NULL) <
+            if (rf_authorize(context, peer->token, RF_ACCESS_READ, rf_watch_name(watch), nullptr) <
                 0) {
                 return false;
             }
@@ -179,8 +179,8 @@ bool rf_binary_watches_are_authorized(const struct rf_peer *peer,
 
 bool rf_binary_finish(struct rf_peer *peer, bool is_stopping)
 {
-    const struct rf_watch *watch = is_stopping ? NULL : rf_watch_first_due(&peer->client_state);
-    for (; watch != NULL; watch = RF_LIST_NEXT(watch, struct rf_watch, in_client_state)) {
+    const struct rf_watch *watch = is_stopping ? nullptr : rf_watch_first_due(&peer->client_state);
+    for (; watch != nullptr; watch = RF_LIST_NEXT(watch, struct rf_watch, in_client_state)) {
         const struct binary_watch *binary = (const struct binary_watch *)watch;
         if (binary->cursor.is_in_progress || !binary->cursor.has_sent) {
             return false;

@@ -54,7 +54,7 @@ static int add_members(struct rf_watch_cursor *cursor, struct rf_wire_list *list
     int code = 0;
     struct rf_tree_cursor members =
         rf_group_members(group, rf_slice(cursor->after, cursor->after_size), cursor->base);
-    for (const struct rf_member *member; (member = rf_group_next(&members)) != NULL;) {
+    for (const struct rf_member *member; (member = rf_group_next(&members)) != nullptr;) {
         code = rf_wire_watch_reply_add_member(list, member);
         if (code < 0) {
             break;
@@ -112,7 +112,7 @@ size_t rf_watch_page_encode(struct rf_watch_cursor *cursor, const struct rf_grou
 {
     RF_ASSERT(rf_watch_is_behind(cursor, group));
     const size_t space = out_size < RF_WIRE_PAGE_SIZE_MAX ? out_size : RF_WIRE_PAGE_SIZE_MAX;
-    if (group == NULL) {
+    if (group == nullptr) {
         return encode_absent(cursor, catalog, instance, request_id, out, space);
     }
     const struct rf_watch_cursor before = *cursor;

@@ -35,8 +35,8 @@ static inline bool rf_watch_is_behind(const struct rf_watch_cursor *cursor,
     if (cursor->is_in_progress || !cursor->has_sent) {
         return true;
     }
-    return group == NULL ? !cursor->is_absent
-                         : cursor->is_absent || cursor->version != group->version;
+    return group == nullptr ? !cursor->is_absent
+                            : cursor->is_absent || cursor->version != group->version;
 }
 
 /* Encodes the next page for a watcher that is behind. Returns the size of the frame, at most

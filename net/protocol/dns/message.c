@@ -170,9 +170,9 @@ size_t rf_dns_reply_add(struct rf_dns_reply *reply, enum rf_dns_section section,
 
 static void add_edns(struct rf_dns_reply *reply, enum rf_dns_code code, const char *why)
 {
-    const size_t why_size = why == NULL ? 0 : strlen(why);
+    const size_t why_size = why == nullptr ? 0 : strlen(why);
     const bool says_why =
-        why != NULL && reply->size + EXTENDED_ERROR_SIZE + why_size <= reply->size_max;
+        why != nullptr && reply->size + EXTENDED_ERROR_SIZE + why_size <= reply->size_max;
     put(reply, "", 1); /* the root's name */
     put16(reply, RF_DNS_OPT);
     put16(reply, RF_DNS_QUERY_SIZE_MAX);

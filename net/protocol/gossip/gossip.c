@@ -52,7 +52,7 @@ size_t rf_gossip_refusal_encode(uint8_t out[RF_GOSSIP_REFUSAL_SIZE_MAX], const c
     char text[RF_GOSSIP_REFUSAL_SIZE_MAX - sizeof(head) - 2];
     int size = snprintf(text, sizeof(text),
                         "this is the address for clients of a registry; its gossip address is %s",
-                        address != NULL ? address : "that of its option -bind");
+                        address != nullptr ? address : "that of its option -bind");
     RF_ASSERT(size > 0 && (size_t)size < sizeof(text));
     memcpy(out, head, sizeof(head));
     out[sizeof(head)] = (uint8_t)(size >> 8);
@@ -67,7 +67,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
 {
     (void)peer;
     const enum rf_gossip_first first = rf_gossip_first(in, in_size);
-    *ret_result = (struct rf_protocol_result){0};
+    *ret_result = (struct rf_protocol_result){};
     if (first == RF_GOSSIP_FIRST_MORE) {
         ret_result->need = in_size + 1;
         return RF_PROTOCOL_NEED_INPUT;

@@ -42,10 +42,10 @@ enum next { CONTINUE, YIELD, HOLD, WAIT, CLOSE };
 static void end(struct rf_peer *peer)
 {
     struct exchange *exchange = peer->state;
-    if (exchange != NULL) {
+    if (exchange != nullptr) {
         rf_rpc_fini(&exchange->call);
         free(exchange);
-        peer->state = NULL;
+        peer->state = nullptr;
     }
 }
 
@@ -127,7 +127,7 @@ static enum next begin(struct run *run)
         return context->is_stopping && context->now_ns >= context->drain_end_ns ? CLOSE : WAIT;
     }
     struct exchange *exchange = calloc(1, sizeof(*exchange));
-    if (exchange == NULL) {
+    if (exchange == nullptr) {
         rf_counter_add(&context->counters->connections_closed_memory, 1);
         return CLOSE;
     }
@@ -223,7 +223,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
     enum next next = CONTINUE;
     while (next == CONTINUE && run.out_end - run.out >= STEP_SPACE && run.work < turn_size) {
         struct exchange *exchange = peer->state;
-        if (exchange == NULL) {
+        if (exchange == nullptr) {
             next = begin(&run);
         } else if (exchange->call.request.is_complete || exchange->call.reply.is_complete) {
             next = write_reply(&run, exchange);
@@ -262,7 +262,7 @@ enum rf_protocol_status rf_http_notify(struct rf_peer *peer,
 static bool reauthorize(struct rf_peer *peer, const struct rf_service_context *context)
 {
     struct exchange *exchange = peer->state;
-    return exchange != NULL && rf_rpc_reauthorize(&exchange->call, context);
+    return exchange != nullptr && rf_rpc_reauthorize(&exchange->call, context);
 }
 
 const struct rf_protocol rf_http_protocol = {

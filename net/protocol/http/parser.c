@@ -16,7 +16,7 @@ static bool skip_token(struct rf_slice *text)
     for (; size < text->size; size++) {
         const char c = chars[size];
         const bool is_letter = (c | 0x20) >= 'a' && (c | 0x20) <= 'z';
-        if (!is_letter && strchr("-0123456789!#$%&'*+.^_`|~", c) == NULL) {
+        if (!is_letter && strchr("-0123456789!#$%&'*+.^_`|~", c) == nullptr) {
             break;
         }
     }
@@ -220,7 +220,7 @@ static size_t read_line(struct rf_http_parser *parser, struct rf_rpc *call, cons
     RF_ASSERT(parser->head_size <= RF_RPC_HEAD_SIZE_MAX);
     const size_t size_max = RF_RPC_HEAD_SIZE_MAX - parser->head_size;
     const uint8_t *end = memchr(in, '\n', in_size < size_max ? in_size : size_max);
-    if (end == NULL) {
+    if (end == nullptr) {
         if (in_size >= size_max) {
             rf_rpc_refuse_head(call, parser->step == REQUEST_LINE ? 414 : 431);
         }

@@ -60,7 +60,7 @@ static void limit(struct rf_http2_session *session, struct rf_http2_stream *stre
     const size_t size = rf_http2_request_size(stream);
     /* No watch starts while buffers are low. A write holds none once it has begun, and cannot be
      * recognized before. */
-    const bool is_over_limit = stream->call.watch == NULL && !session->client_state->is_writer &&
+    const bool is_over_limit = stream->call.watch == nullptr && !session->client_state->is_writer &&
                                ++pass->count > STREAMS_CRITICAL_MAX &&
                                rf_buffer_pool_is_critical(session->context->pool);
     if (is_over_limit || pass->requests_size + size > REQUESTS_SIZE_MAX) {
@@ -83,7 +83,7 @@ static uint64_t serve_streams(struct rf_http2_session *session)
 {
     struct pass pass = {.requests_size = session->parked_requests_size, .deadline_ns = UINT64_MAX};
     session->next_in_pass = RF_LIST_FIRST(&session->active, struct rf_http2_stream, in_active);
-    while (session->next_in_pass != NULL && rf_http2_can_continue(session)) {
+    while (session->next_in_pass != nullptr && rf_http2_can_continue(session)) {
         struct rf_http2_stream *stream = session->next_in_pass;
         session->next_in_pass = RF_LIST_NEXT(stream, struct rf_http2_stream, in_active);
         session->other_work += WORK_PER_STREAM;
@@ -112,7 +112,7 @@ static uint64_t send_goaways(struct rf_http2_session *session)
         rf_http2_can_continue(session)) {
         const int32_t last_id = nghttp2_session_get_last_proc_stream_id(nghttp2);
         rf_http2_flush(session, nghttp2_submit_goaway(nghttp2, NGHTTP2_FLAG_NONE, last_id,
-                                                      NGHTTP2_NO_ERROR, NULL, 0));
+                                                      NGHTTP2_NO_ERROR, nullptr, 0));
         session->goaways_count++;
     }
     return session->goaways_count == 1 ? context->drain_end_ns : UINT64_MAX;
@@ -158,7 +158,7 @@ static uint64_t take_frames(struct rf_http2_session *session, const uint8_t *in,
         if (session->block_stream_id == 0) {
             session->partial_since_ns = 0;
         }
-        if (stream != NULL) {
+        if (stream != nullptr) {
             (void)rf_http2_serve(session, stream);
         }
     }
@@ -222,7 +222,7 @@ static struct rf_http2_session *begin(void)
 {
     nghttp2_session_callbacks *callbacks;
     if (nghttp2_session_callbacks_new(&callbacks) != 0) {
-        return NULL;
+        return nullptr;
     }
     rf_http2_set_receive_callbacks(callbacks);
     rf_http2_set_send_callbacks(callbacks);
@@ -235,7 +235,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
                                     const uint8_t *in, size_t in_size, uint8_t *out,
                                     size_t out_size, struct rf_protocol_result *ret_result)
 {
-    if (peer->state == NULL && waits_for_join(context, in_size)) {
+    if (peer->state == nullptr && waits_for_join(context, in_size)) {
         *ret_result =
             (struct rf_protocol_result){.deadline_ns = context->now_ns + JOIN_POLL_MS * RF_MS};
         return RF_PROTOCOL_NEED_INPUT;
@@ -244,7 +244,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
     if (out_size < RF_HTTP2_STEP_SPACE) {
         return RF_PROTOCOL_NEED_OUTPUT;
     }
-    if (peer->state == NULL && (peer->state = begin()) == NULL) {
+    if (peer->state == nullptr && (peer->state = begin()) == nullptr) {
         rf_counter_add(&context->counters->connections_closed_memory, 1);
         return RF_PROTOCOL_CLOSE;
     }
@@ -275,7 +275,7 @@ static bool reauthorize(struct rf_peer *peer, const struct rf_service_context *c
 {
     struct rf_http2_session *session = peer->state;
     bool is_due = false;
-    if (session != NULL) {
+    if (session != nullptr) {
         session->parked_until_ns = 0;
         RF_LIST_EACH(stream, &session->streams, struct rf_http2_stream, link) {
             is_due |= rf_rpc_reauthorize(&stream->call, context);
@@ -293,7 +293,7 @@ static size_t write_close_notice(struct rf_peer *peer, uint8_t *out)
 static void end(struct rf_peer *peer)
 {
     rf_http2_session_free(peer->state);
-    peer->state = NULL;
+    peer->state = nullptr;
 }
 
 const struct rf_protocol rf_http2_protocol = {.feed = feed,

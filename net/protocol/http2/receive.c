@@ -44,7 +44,7 @@ static int on_header(nghttp2_session *nghttp2, const nghttp2_frame *frame, const
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
     struct rf_http2_stream *stream = rf_http2_find(session, frame->hd.stream_id);
-    if (stream != NULL) {
+    if (stream != nullptr) {
         rf_http2_block_add(&session->block, stream, rf_slice(name, name_size),
                            rf_slice(value, value_size));
     }
@@ -58,9 +58,9 @@ static int on_data(nghttp2_session *nghttp2, uint8_t flags, int32_t id, const ui
     (void)flags;
     struct rf_http2_session *session = user;
     struct rf_http2_stream *stream = rf_http2_find(session, id);
-    if (stream != NULL) {
+    if (stream != nullptr) {
         const struct rf_buffer *body = stream->call.request.body.buffer;
-        const bool will_move = body != NULL && rf_buffer_space(body) < size;
+        const bool will_move = body != nullptr && rf_buffer_space(body) < size;
         session->other_work +=
             (size + (will_move ? rf_buffer_used(body) : 0)) / RF_RPC_COPIED_PER_WORK;
         stream->received_size += size;
@@ -105,12 +105,13 @@ static int on_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *
     struct rf_http2_stream *stream = rf_http2_find(session, frame->hd.stream_id);
     const uint8_t type = frame->hd.type;
     if (type == NGHTTP2_RST_STREAM) { /* a client may end each finished call with NO_ERROR */
-        const bool is_routine = stream == NULL && frame->rst_stream.error_code == NGHTTP2_NO_ERROR;
+        const bool is_routine =
+            stream == nullptr && frame->rst_stream.error_code == NGHTTP2_NO_ERROR;
         return is_routine ? 0 : rf_http2_count_reset(session);
     }
     if (type == NGHTTP2_SETTINGS) {
         session->work += WORK_PER_SETTINGS;
-    } else if (stream != NULL && (type == NGHTTP2_HEADERS || type == NGHTTP2_DATA) &&
+    } else if (stream != nullptr && (type == NGHTTP2_HEADERS || type == NGHTTP2_DATA) &&
                !end_part(session, stream, &frame->hd)) {
         return nghttp2_submit_rst_stream(nghttp2, NGHTTP2_FLAG_NONE, stream->id,
                                          NGHTTP2_PROTOCOL_ERROR);
@@ -151,10 +152,10 @@ struct rf_http2_stream *rf_http2_receive(struct rf_http2_session *session, const
                          (type == NGHTTP2_DATA ? 0 : (size - RF_HTTP2_HEAD_SIZE) * WORK_PER_BYTE);
         if (type == NGHTTP2_PRIORITY && id == 0) { /* RFC 9113, 6.3 */
             rf_http2_fail(session, NGHTTP2_PROTOCOL_ERROR, "PRIORITY needs a stream");
-            return NULL;
+            return nullptr;
         }
     }
     session->has_preface = true;
     rf_http2_flush(session, nghttp2_session_mem_recv(session->nghttp2, in, size));
-    return session->has_failed ? NULL : rf_http2_find(session, id);
+    return session->has_failed ? nullptr : rf_http2_find(session, id);
 }

@@ -131,7 +131,7 @@ static int submit_reply(struct rf_http2_session *session, struct rf_http2_stream
     session->answered++;
     const nghttp2_data_provider body = {.source.ptr = stream, .read_callback = on_read_body};
     return nghttp2_submit_response(session->nghttp2, stream->id, headers.list, headers.count,
-                                   has_body ? &body : NULL);
+                                   has_body ? &body : nullptr);
 }
 
 static int resume_reply(struct rf_http2_session *session, struct rf_http2_stream *stream)
@@ -153,7 +153,7 @@ static bool may_answer(const struct rf_http2_session *session)
 bool rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *stream)
 {
     const int32_t id = stream->id;
-    while (stream != NULL && rf_http2_can_continue(session)) {
+    while (stream != nullptr && rf_http2_can_continue(session)) {
         const struct rf_rpc_reply *reply = &stream->call.reply;
         const bool has_more = reply->is_complete || rf_rpc_unsent_size(&stream->call) > 0;
         if (stream->is_submitted ? stream->is_data_deferred && has_more : reply->status != 0) {
@@ -165,7 +165,7 @@ bool rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *st
             }
             record_progress(session, stream);
             rf_http2_flush(session, result);
-            stream = session->has_failed ? NULL : rf_http2_find(session, id);
+            stream = session->has_failed ? nullptr : rf_http2_find(session, id);
         } else if (rf_rpc_is_due(&stream->call, session->context) && may_answer(session)) {
             session->work += rf_api_answer(&stream->call, session->context);
             session->has_yielded |= stream->call.is_deferred;
@@ -174,5 +174,5 @@ bool rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *st
             break;
         }
     }
-    return stream != NULL;
+    return stream != nullptr;
 }

@@ -24,7 +24,8 @@ static_assert(sizeof(struct rf_http2_stream) <= RF_RPC_WATCH_SIZE / 2,
 bool rf_http2_open(struct rf_http2_session *session, int32_t id)
 {
     struct rf_http2_stream *stream = calloc(1, sizeof(*stream));
-    if (stream == NULL || nghttp2_session_set_stream_user_data(session->nghttp2, id, stream) != 0) {
+    if (stream == nullptr ||
+        nghttp2_session_set_stream_user_data(session->nghttp2, id, stream) != 0) {
         free(stream);
         return false;
     }
@@ -45,7 +46,7 @@ void rf_http2_park(struct rf_http2_session *session, struct rf_http2_stream *str
 
 void rf_http2_unpark_all(struct rf_http2_session *session)
 {
-    session->active = (struct rf_list){0};
+    session->active = (struct rf_list){};
     RF_LIST_EACH(stream, &session->streams, struct rf_http2_stream, link) {
         rf_list_append(&session->active, &stream->in_active);
     }
@@ -75,7 +76,7 @@ static int on_stream_close(nghttp2_session *nghttp2, int32_t id, uint32_t code, 
     (void)nghttp2;
     (void)code;
     struct rf_http2_stream *stream = rf_http2_find(user, id);
-    if (stream != NULL) {
+    if (stream != nullptr) {
         stream_free(user, stream);
     }
     return 0;
@@ -211,10 +212,11 @@ static bool start(struct rf_http2_session *session, nghttp2_session_callbacks *c
 struct rf_http2_session *rf_http2_session_new(nghttp2_session_callbacks *callbacks)
 {
     struct rf_http2_session *session = calloc(1, sizeof(*session));
-    nghttp2_option *option = NULL;
-    if (session == NULL || nghttp2_option_new(&option) != 0 || !start(session, callbacks, option)) {
+    nghttp2_option *option = nullptr;
+    if (session == nullptr || nghttp2_option_new(&option) != 0 ||
+        !start(session, callbacks, option)) {
         rf_http2_session_free(session);
-        session = NULL;
+        session = nullptr;
     }
     nghttp2_option_del(option);
     return session;
@@ -222,11 +224,11 @@ struct rf_http2_session *rf_http2_session_new(nghttp2_session_callbacks *callbac
 
 void rf_http2_session_free(struct rf_http2_session *session)
 {
-    if (session == NULL) {
+    if (session == nullptr) {
         return;
     }
     nghttp2_session_del(session->nghttp2); /* does not call on_stream_close */
-    while (session->streams.first != NULL) {
+    while (session->streams.first != nullptr) {
         stream_free(session, RF_CONTAINER(session->streams.first, struct rf_http2_stream, link));
     }
     RF_ASSERT(session->unsent_size == 0);

@@ -99,7 +99,7 @@ static void *run(void *context)
         }
         if (polled[STOP].revents != 0) {
             end_connections(server);
-            return NULL;
+            return nullptr;
         }
         if (polled[LISTENER].revents == 0) {
             continue;
@@ -125,7 +125,7 @@ static int init(struct rf_dns_server *server, const struct rf_dns_server_config 
     server->tcp.source = &server->source;
     server->tcp.connections_max = config->connections_max;
     server->tcp.epoll = epoll_create1(EPOLL_CLOEXEC);
-    int code = server->tcp.epoll < 0 ? -errno : rf_loop_open(&server->loop, NULL);
+    int code = server->tcp.epoll < 0 ? -errno : rf_loop_open(&server->loop, nullptr);
     if (code < 0) {
         return code;
     }
@@ -138,7 +138,7 @@ static int init(struct rf_dns_server *server, const struct rf_dns_server_config 
 
 void rf_dns_server_free(struct rf_dns_server *server)
 {
-    if (server == NULL) {
+    if (server == nullptr) {
         return;
     }
     rf_loop_close(&server->loop);
@@ -156,7 +156,7 @@ int rf_dns_server_start(const struct rf_dns_server_config *config,
     struct rf_dns_server *server = rf_alloc(sizeof(*server));
     int code = init(server, config);
     if (code >= 0) {
-        code = rf_loop_start(&server->loop, "dns", run, server, NULL);
+        code = rf_loop_start(&server->loop, "dns", run, server, nullptr);
     }
     if (code < 0) {
         rf_dns_server_free(server);

@@ -18,12 +18,12 @@ enum {
 
 static int open_both(const struct rf_address *address, struct rf_dns_sockets *ret_sockets)
 {
-    struct rf_dns_sockets sockets = {.tcp = rf_socket_bind(address, SOCK_STREAM, NULL)};
+    struct rf_dns_sockets sockets = {.tcp = rf_socket_bind(address, SOCK_STREAM, nullptr)};
     if (sockets.tcp < 0) {
         return sockets.tcp;
     }
     const struct rf_address bound = rf_socket_address(sockets.tcp);
-    sockets.udp = rf_socket_bind(&bound, SOCK_DGRAM, NULL);
+    sockets.udp = rf_socket_bind(&bound, SOCK_DGRAM, nullptr);
     if (sockets.udp < 0) {
         (void)close(sockets.tcp);
         return sockets.udp;
@@ -45,7 +45,7 @@ int rf_dns_sockets_open(const char *addr, struct rf_dns_sockets *ret_sockets, st
     }
     code = open_both(&address, ret_sockets);
     for (int i = 1; code == -EADDRINUSE && i < PORT_TRIES; i++) {
-        (void)poll(NULL, 0, RF_LISTENER_RETRY_MS);
+        (void)poll(nullptr, 0, RF_LISTENER_RETRY_MS);
         code = open_both(&address, ret_sockets);
     }
     return code < 0 ? rf_error_prefix(err, rf_socket_explain(code, "-dns", err),

@@ -30,7 +30,7 @@ static inline size_t rf_dns_source_answer(struct rf_dns_source *source,
 {
     const struct rf_dns_context context = {
         .catalog = rf_catalog_of(rf_reader_enter(&source->reader)),
-        .tokens = source->security.current != NULL ? source->security.current->tokens : NULL,
+        .tokens = source->security.current != nullptr ? source->security.current->tokens : nullptr,
         .counters = source->counters,
         .transport = transport,
         .random = rf_random_next(&source->random),

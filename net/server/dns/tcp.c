@@ -51,7 +51,7 @@ static bool await(struct rf_dns_tcp *tcp, struct connection *connection, int ope
 static void end(struct rf_dns_tcp *tcp, struct connection *connection)
 {
     /* `close` alone would leave it there while a child process has a copy. */
-    (void)epoll_ctl(tcp->epoll, EPOLL_CTL_DEL, connection->fd, NULL);
+    (void)epoll_ctl(tcp->epoll, EPOLL_CTL_DEL, connection->fd, nullptr);
     (void)close(connection->fd);
     tcp->waiting_count -= connection->awaited == 0;
     rf_list_remove(&tcp->connections, &connection->link);
@@ -61,16 +61,16 @@ static void end(struct rf_dns_tcp *tcp, struct connection *connection)
 
 bool rf_dns_tcp_accept(struct rf_dns_tcp *tcp, int listener, uint64_t now_ns)
 {
-    const int fd = accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    const int fd = accept4(listener, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
     if (fd < 0) {
         return errno == EAGAIN || errno == ECONNABORTED;
     }
     struct connection *connection =
         malloc(sizeof(*connection) + PREFIX_SIZE + RF_DNS_REPLY_SIZE_MAX);
-    if (connection != NULL) {
+    if (connection != nullptr) {
         *connection = (struct connection){.fd = fd, .awaited = EPOLLIN};
     }
-    if (connection == NULL || !await(tcp, connection, EPOLL_CTL_ADD, EPOLLIN)) {
+    if (connection == nullptr || !await(tcp, connection, EPOLL_CTL_ADD, EPOLLIN)) {
         free(connection);
         (void)close(fd);
         return false;
@@ -157,7 +157,7 @@ void rf_dns_tcp_serve(struct rf_dns_tcp *tcp, uint64_t now_ns)
 void rf_dns_tcp_retry(struct rf_dns_tcp *tcp, uint64_t now_ns)
 {
     struct connection *next = oldest(tcp);
-    while (next != NULL && tcp->waiting_count > 0) {
+    while (next != nullptr && tcp->waiting_count > 0) {
         struct connection *connection = next;
         next = RF_LIST_NEXT(connection, struct connection, link);
         if (connection->awaited == 0 && !answer(tcp, connection, now_ns)) {
@@ -169,10 +169,10 @@ void rf_dns_tcp_retry(struct rf_dns_tcp *tcp, uint64_t now_ns)
 uint64_t rf_dns_tcp_expire(struct rf_dns_tcp *tcp, uint64_t now_ns)
 {
     struct connection *connection = oldest(tcp);
-    while (connection != NULL && connection->deadline_ns <= now_ns) {
+    while (connection != nullptr && connection->deadline_ns <= now_ns) {
         struct connection *next = RF_LIST_NEXT(connection, struct connection, link);
         end(tcp, connection);
         connection = next;
     }
-    return connection == NULL ? UINT64_MAX : connection->deadline_ns;
+    return connection == nullptr ? UINT64_MAX : connection->deadline_ns;
 }

@@ -46,7 +46,7 @@ static size_t receive(struct rf_dns_udp *udp)
         bytes[i] = (struct iovec){datagram->query, sizeof(datagram->query)};
         messages[i].msg_hdr = message_of(datagram, &bytes[i]);
     }
-    const int count = recvmmsg(udp->fd, messages, RF_DNS_BATCH_MAX, MSG_DONTWAIT, NULL);
+    const int count = recvmmsg(udp->fd, messages, RF_DNS_BATCH_MAX, MSG_DONTWAIT, nullptr);
     for (int i = 0; i < count; i++) {
         struct rf_dns_datagram *datagram = &udp->received[i];
         datagram->peer_size = messages[i].msg_hdr.msg_namelen;
@@ -54,7 +54,7 @@ static size_t receive(struct rf_dns_udp *udp)
         datagram->query_size = messages[i].msg_len;
         datagram->wait_end_ns = udp->source->now_ns + RF_DNS_RING_WAIT_MS * RF_MS;
         struct cmsghdr *control = CMSG_FIRSTHDR(&messages[i].msg_hdr);
-        if (control != NULL) {
+        if (control != nullptr) {
             set_reply_source(control);
         }
     }

@@ -34,12 +34,12 @@ struct rf_slice rf_body_find_member(const struct rf_body_view *view, const struc
                                     uint64_t version)
 {
     struct rf_body_reuse *reuse = view->reuse;
-    if (reuse == NULL || reuse->previous == NULL || version > reuse->previous->version) {
-        return (struct rf_slice){0};
+    if (reuse == nullptr || reuse->previous == nullptr || version > reuse->previous->version) {
+        return (struct rf_slice){};
     }
     /* The previous body may have omitted a departed member. A search would then pass all pieces. */
     if (!rf_member_state_is_running(member->state)) {
-        return (struct rf_slice){0};
+        return (struct rf_slice){};
     }
     const struct rf_body *previous = reuse->previous;
     while (reuse->next < previous->pieces_count) {
@@ -48,7 +48,7 @@ struct rf_slice rf_body_find_member(const struct rf_body_view *view, const struc
         if (reuse->next + PREFETCH_DISTANCE < previous->pieces_count) {
             const uintptr_t ahead = piece[PREFETCH_DISTANCE].record;
             __builtin_prefetch((const void *)(ahead + offsetof(struct rf_member, state)));
-            if (view->filter.meta != NULL) {
+            if (view->filter.meta != nullptr) {
                 __builtin_prefetch((const void *)(ahead + offsetof(struct rf_member, meta)));
             }
         }
@@ -57,7 +57,7 @@ struct rf_slice rf_body_find_member(const struct rf_body_view *view, const struc
             return rf_slice(previous->buffer->data + piece->offset, piece->size);
         }
     }
-    return (struct rf_slice){0};
+    return (struct rf_slice){};
 }
 
 void rf_body_record_member(const struct rf_writer *out, const struct rf_body_view *view,
@@ -65,7 +65,7 @@ void rf_body_record_member(const struct rf_writer *out, const struct rf_body_vie
 {
     struct rf_body_reuse *reuse = view->reuse;
     /* Without memory for the piece, the next version only takes longer to encode. */
-    if (reuse == NULL || out->has_failed ||
+    if (reuse == nullptr || out->has_failed ||
         !RF_GROW(reuse->pieces, reuse->pieces_count, reuse->pieces_capacity)) {
         return;
     }
@@ -90,11 +90,11 @@ void rf_body_write_member(struct rf_writer *out, const struct rf_body_view *view
 
 struct rf_body *rf_body_new(const struct rf_body_format *format, const struct rf_body_view *view)
 {
-    const size_t name_size = view->group == NULL ? 0 : view->group->name_size;
+    const size_t name_size = view->group == nullptr ? 0 : view->group->name_size;
     const size_t key_size = name_size + view->readable.size + rf_text_size(view->filter.meta);
     struct rf_body *body = malloc(sizeof(*body) + key_size);
-    if (body == NULL) {
-        return NULL;
+    if (body == nullptr) {
+        return nullptr;
     }
     *body = (struct rf_body){.format = format,
                              .base = view->base,
@@ -136,8 +136,8 @@ void rf_body_discard_encoding(struct rf_body *body)
 {
     free(body->buffer);
     free(body->pieces);
-    body->buffer = NULL;
-    body->pieces = NULL;
+    body->buffer = nullptr;
+    body->pieces = nullptr;
     body->pieces_count = 0;
 }
 
@@ -156,11 +156,11 @@ bool rf_body_find_view(const struct rf_body *body, const struct rf_catalog *cata
         .catalog = catalog, .instance = instance, .filter = body->filter, .state = body->state};
     if (body->name_size == 0) {
         ret_view->readable =
-            rf_slice(body->readable_size > 0 ? body->name : NULL, body->readable_size);
+            rf_slice(body->readable_size > 0 ? body->name : nullptr, body->readable_size);
         return rf_service_list(catalog).state == body->state;
     }
     const struct rf_group *group = rf_catalog_group(catalog, body->name, body->name_size);
-    if (group == NULL) {
+    if (group == nullptr) {
         return false;
     }
     ret_view->group = body->needs_shares ? rf_group_for_shares(group) : group;
@@ -172,8 +172,8 @@ bool rf_body_find_view(const struct rf_body *body, const struct rf_catalog *cata
 
 void rf_body_stamp(struct rf_body *body, const struct rf_body_view *view)
 {
-    body->version = view->group == NULL ? view->catalog->version : view->group->version;
-    body->variant = body->format->variant == NULL ? 0 : body->format->variant(view);
+    body->version = view->group == nullptr ? view->catalog->version : view->group->version;
+    body->variant = body->format->variant == nullptr ? 0 : body->format->variant(view);
 }
 
 static bool encode(struct rf_body *body, const struct rf_body_view *view, struct rf_writer *out)
@@ -183,7 +183,7 @@ static bool encode(struct rf_body *body, const struct rf_body_view *view, struct
         rf_writer_clear(out);
         return false;
     }
-    body->buffer = out->buffer == NULL ? NULL : rf_buffer_detach(out->pool, out->buffer);
+    body->buffer = out->buffer == nullptr ? nullptr : rf_buffer_detach(out->pool, out->buffer);
     return true;
 }
 
@@ -199,7 +199,7 @@ bool rf_body_encode_after(struct rf_body *body, const struct rf_body *previous,
                           uint32_t size_max)
 {
     struct rf_writer out = {.pool = pool, .size_max = size_max};
-    if (previous != NULL) {
+    if (previous != nullptr) {
         /* A buffer that grows in steps is copied several times. If this fails, it does so. */
         const size_t size = rf_buffer_used(previous->buffer);
         (void)rf_writer_grow(&out, size + size / 64 + 1);
@@ -214,7 +214,7 @@ bool rf_body_encode_after(struct rf_body *body, const struct rf_body *previous,
         return is_encoded;
     }
     struct rf_body_piece *trimmed = realloc(reuse.pieces, reuse.pieces_count * sizeof(*trimmed));
-    body->pieces = trimmed != NULL ? trimmed : reuse.pieces;
+    body->pieces = trimmed != nullptr ? trimmed : reuse.pieces;
     body->pieces_count = reuse.pieces_count;
     return true;
 }

@@ -60,7 +60,7 @@ static struct rf_body *first_of(const struct rf_list *list)
 
 static void destroy(struct rf_body *body)
 {
-    if (body->encoder != NULL) {
+    if (body->encoder != nullptr) {
         atomic_fetch_sub(&body->encoder->size, rf_body_memory_size(body));
     }
     rf_body_free(body);
@@ -97,19 +97,20 @@ static struct rf_body *next_of_key(const struct rf_encoder *encoder, const struc
                                    struct rf_body *previous)
 {
     struct rf_hash_table_link *link =
-        previous == NULL ? rf_hash_table_find(&encoder->table, hash_of(encoder, key))
-                         : rf_hash_table_next(&previous->by_key);
-    while (link != NULL && !rf_body_has_same_key(RF_CONTAINER(link, struct rf_body, by_key), key)) {
+        previous == nullptr ? rf_hash_table_find(&encoder->table, hash_of(encoder, key))
+                            : rf_hash_table_next(&previous->by_key);
+    while (link != nullptr &&
+           !rf_body_has_same_key(RF_CONTAINER(link, struct rf_body, by_key), key)) {
         link = rf_hash_table_next(link);
     }
-    return link == NULL ? NULL : RF_CONTAINER(link, struct rf_body, by_key);
+    return link == nullptr ? nullptr : RF_CONTAINER(link, struct rf_body, by_key);
 }
 
 /* Finds a body that is, or will be, at least as new as `key`. */
 static struct rf_body *find(const struct rf_encoder *encoder, const struct rf_body *key)
 {
-    struct rf_body *queued = NULL;
-    for (struct rf_body *body = NULL; (body = next_of_key(encoder, key, body)) != NULL;) {
+    struct rf_body *queued = nullptr;
+    for (struct rf_body *body = nullptr; (body = next_of_key(encoder, key, body)) != nullptr;) {
         if (body->phase == RF_BODY_QUEUED) {
             queued = body->needs_shares == key->needs_shares ? body : queued;
         } else if (body->version == key->version && body->variant == key->variant) {
@@ -122,8 +123,8 @@ static struct rf_body *find(const struct rf_encoder *encoder, const struct rf_bo
 /* The complete body with the key of `body`, or NULL. There is at most one. */
 static struct rf_body *predecessor_of(const struct rf_encoder *encoder, const struct rf_body *body)
 {
-    struct rf_body *old = next_of_key(encoder, body, NULL);
-    while (old != NULL && old->phase != RF_BODY_COMPLETE) {
+    struct rf_body *old = next_of_key(encoder, body, nullptr);
+    while (old != nullptr && old->phase != RF_BODY_COMPLETE) {
         old = next_of_key(encoder, body, old);
     }
     return old;
@@ -133,8 +134,8 @@ static struct rf_body *predecessor_of(const struct rf_encoder *encoder, const st
 static struct rf_body *retain_previous(const struct rf_encoder *encoder, const struct rf_body *body)
 {
     struct rf_body *previous = predecessor_of(encoder, body);
-    if (previous == NULL || previous->version > body->version) { /* shares can lag behind */
-        return NULL;
+    if (previous == nullptr || previous->version > body->version) { /* shares can lag behind */
+        return nullptr;
     }
     previous->refs++;
     return previous;
@@ -144,7 +145,7 @@ static struct rf_body *retain_previous(const struct rf_encoder *encoder, const s
 static void complete(struct rf_encoder *encoder, struct rf_body *body, uint64_t now_ns)
 {
     struct rf_body *old = predecessor_of(encoder, body);
-    if (old != NULL) {
+    if (old != nullptr) {
         evict(encoder, old);
     }
     body->phase = RF_BODY_COMPLETE;
@@ -153,7 +154,7 @@ static void complete(struct rf_encoder *encoder, struct rf_body *body, uint64_t 
     encoder->cached_size += rf_body_memory_size(body);
     const uint64_t size_max = rf_size_min(encoder->size_max / 4, RF_BODY_CACHE_SIZE_MAX);
     struct rf_body *oldest;
-    while (encoder->cached_size > size_max && (oldest = first_of(&encoder->cached)) != NULL &&
+    while (encoder->cached_size > size_max && (oldest = first_of(&encoder->cached)) != nullptr &&
            oldest != body) {
         evict(encoder, oldest);
     }
@@ -186,7 +187,7 @@ static bool insert(struct rf_encoder *encoder, struct rf_body *body)
 static void free_garbage(struct rf_encoder *encoder)
 {
     struct rf_body *body;
-    while ((body = first_of(&encoder->garbage)) != NULL) {
+    while ((body = first_of(&encoder->garbage)) != nullptr) {
         rf_list_remove(&encoder->garbage, &body->link);
         encoder->garbage_size -= rf_body_memory_size(body);
         (void)pthread_mutex_unlock(&encoder->lock);
@@ -202,7 +203,7 @@ static void free_garbage(struct rf_encoder *encoder)
 static void evict_used_before(struct rf_encoder *encoder, uint64_t end_ns)
 {
     struct rf_body *body;
-    while ((body = first_of(&encoder->cached)) != NULL && body->used_ns < end_ns) {
+    while ((body = first_of(&encoder->cached)) != nullptr && body->used_ns < end_ns) {
         evict(encoder, body);
         free_garbage(encoder);
     }
@@ -292,14 +293,14 @@ static void *run(void *context)
     struct rf_encoder *encoder = lane->encoder;
     (void)pthread_setname_np(pthread_self(), "rf-encoder"); /* cosmetic */
     (void)pthread_mutex_lock(&encoder->lock);
-    while (!encoder->is_stopping || lane->queue.first != NULL) {
-        if (lane->queue.first == NULL && encoder->garbage.first == NULL) {
+    while (!encoder->is_stopping || lane->queue.first != nullptr) {
+        if (lane->queue.first == nullptr && encoder->garbage.first == nullptr) {
             await_work(encoder);
         }
         (void)pthread_mutex_unlock(&encoder->lock);
         rf_collect_heap(); /* the other lane and the workers also free this lane's bodies */
         (void)pthread_mutex_lock(&encoder->lock);
-        if (lane->queue.first != NULL) {
+        if (lane->queue.first != nullptr) {
             serve_first(encoder, lane);
         }
         const uint64_t now_ns = rf_clock_ns();
@@ -309,7 +310,7 @@ static void *run(void *context)
     evict_used_before(encoder, UINT64_MAX);
     free_garbage(encoder);
     (void)pthread_mutex_unlock(&encoder->lock);
-    return NULL;
+    return nullptr;
 }
 
 /* Errors: -ENOMEM, -EAGAIN. */
@@ -328,7 +329,7 @@ static int start_lane(struct rf_encoder *encoder, struct lane *lane, struct rf_p
 static void join_lane(struct lane *lane)
 {
     if (lane->has_thread) {
-        (void)pthread_join(lane->thread, NULL);
+        (void)pthread_join(lane->thread, nullptr);
     }
     rf_reader_fini(&lane->reader);
     rf_buffer_pool_fini(&lane->pool);
@@ -342,8 +343,8 @@ int rf_encoder_start(struct rf_publisher *publisher, uint64_t instance, uint64_t
     encoder->hash_seed = rf_random_seed();
     encoder->size_max = size_max;
     rf_cond_init(&encoder->has_work);
-    (void)pthread_mutex_init(&encoder->lock, NULL);
-    (void)pthread_mutex_init(&encoder->clients_lock, NULL);
+    (void)pthread_mutex_init(&encoder->lock, nullptr);
+    (void)pthread_mutex_init(&encoder->clients_lock, nullptr);
     int code = 0;
     for (size_t i = 0; code >= 0 && i < LANES_COUNT; i++) {
         code = start_lane(encoder, &encoder->lanes[i], publisher);
@@ -358,10 +359,10 @@ int rf_encoder_start(struct rf_publisher *publisher, uint64_t instance, uint64_t
 
 void rf_encoder_free(struct rf_encoder *encoder)
 {
-    if (encoder == NULL) {
+    if (encoder == nullptr) {
         return;
     }
-    RF_ASSERT(encoder->clients.first == NULL);
+    RF_ASSERT(encoder->clients.first == nullptr);
     (void)pthread_mutex_lock(&encoder->lock);
     encoder->is_stopping = true;
     (void)pthread_mutex_unlock(&encoder->lock);
@@ -418,12 +419,12 @@ static bool share(const struct rf_service_context *context, const struct rf_body
     struct rf_encoder *encoder = context->encoder->encoder;
     (void)pthread_mutex_lock(&encoder->lock);
     struct rf_body *body = find(encoder, key);
-    if (body != NULL) {
+    if (body != nullptr) {
         body->refs++;
         hand_out(context, body, wait);
     }
     (void)pthread_mutex_unlock(&encoder->lock);
-    return body != NULL;
+    return body != nullptr;
 }
 
 /* An essential body, such as the metrics, must not wait for a list of all groups. */
@@ -440,8 +441,8 @@ static void submit(const struct rf_service_context *context, struct rf_body *bod
     struct rf_encoder *encoder = context->encoder->encoder;
     (void)pthread_mutex_lock(&encoder->lock);
     /* Another worker may have been faster. */
-    struct rf_body *other = is_encoded ? NULL : find(encoder, body);
-    if (other != NULL) {
+    struct rf_body *other = is_encoded ? nullptr : find(encoder, body);
+    if (other != nullptr) {
         other->refs++;
         hand_out(context, other, wait);
     } else if (insert(encoder, body)) {
@@ -461,9 +462,9 @@ static void submit(const struct rf_service_context *context, struct rf_body *bod
 static bool may_be_small(const struct rf_body_format *format, const struct rf_body_view *view)
 {
     const size_t count =
-        view->group == NULL ? view->catalog->members_count : view->group->members_count;
+        view->group == nullptr ? view->catalog->members_count : view->group->members_count;
     /* Metadata takes time to compare, even if nothing is written. */
-    return !format->is_slow && view->filter.meta == NULL &&
+    return !format->is_slow && view->filter.meta == nullptr &&
            (view->base > 0 || count <= RF_BODY_SMALL_MEMBERS_MAX);
 }
 
@@ -473,12 +474,13 @@ size_t rf_encoder_get(const struct rf_service_context *context, const struct rf_
 {
     *wait = (struct rf_body_wait){.client_state = client_state};
     struct rf_body *body = rf_body_new(format, view);
-    if (body == NULL) {
+    if (body == nullptr) {
         return 0;
     }
     rf_body_stamp(body, view);
     /* A watched group that does not exist has no name. */
-    const bool is_shared = context->encoder != NULL && (view->group == NULL || body->name_size > 0);
+    const bool is_shared =
+        context->encoder != nullptr && (view->group == nullptr || body->name_size > 0);
     if (is_shared && share(context, body, wait)) {
         rf_counter_add(&context->counters->bodies_shared, 1);
         rf_body_free(body);
@@ -492,7 +494,7 @@ size_t rf_encoder_get(const struct rf_service_context *context, const struct rf_
     if (is_shared) {
         submit(context, body, is_encoded, wait);
     }
-    if (wait->body == NULL && is_encoded && (!is_shared || size <= TINY_SIZE)) {
+    if (wait->body == nullptr && is_encoded && (!is_shared || size <= TINY_SIZE)) {
         body->phase = RF_BODY_COMPLETE;
         wait->body = body;
     } else if (wait->body != body) {
@@ -504,8 +506,8 @@ size_t rf_encoder_get(const struct rf_service_context *context, const struct rf_
 static void stop_waiting(struct rf_body_wait *wait)
 {
     rf_list_remove(&wait->client->waits, &wait->link);
-    wait->client->is_waiting = wait->client->waits.first != NULL;
-    wait->client = NULL;
+    wait->client->is_waiting = wait->client->waits.first != nullptr;
+    wait->client = nullptr;
 }
 
 void rf_encoder_collect(struct rf_encoder_client *client,
@@ -513,8 +515,8 @@ void rf_encoder_collect(struct rf_encoder_client *client,
                         void *context)
 {
     struct rf_list_link *next =
-        atomic_exchange(&client->has_news, false) ? client->waits.first : NULL;
-    while (next != NULL) {
+        atomic_exchange(&client->has_news, false) ? client->waits.first : nullptr;
+    while (next != nullptr) {
         struct rf_body_wait *wait = RF_CONTAINER(next, struct rf_body_wait, link);
         next = next->next;
         if (wait->body->phase >= RF_BODY_COMPLETE) {
@@ -526,20 +528,20 @@ void rf_encoder_collect(struct rf_encoder_client *client,
 
 void rf_body_wait_end(struct rf_body_wait *wait)
 {
-    if (wait->client != NULL) {
+    if (wait->client != nullptr) {
         stop_waiting(wait);
     }
     rf_body_release(wait->body);
-    wait->body = NULL;
+    wait->body = nullptr;
 }
 
 void rf_body_release(struct rf_body *body)
 {
-    if (body == NULL || atomic_fetch_sub(&body->refs, 1) > 1) {
+    if (body == nullptr || atomic_fetch_sub(&body->refs, 1) > 1) {
         return;
     }
     struct rf_encoder *encoder = body->encoder;
-    if (encoder == NULL || rf_buffer_used(body->buffer) < LARGE_SIZE) {
+    if (encoder == nullptr || rf_buffer_used(body->buffer) < LARGE_SIZE) {
         destroy(body);
         return;
     }

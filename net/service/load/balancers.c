@@ -18,7 +18,7 @@ struct entry {
 
 static size_t size_of(const struct entry *entry)
 {
-    return entry != NULL ? sizeof(*entry) + RF_NAME_SIZE_MAX + entry->balancer.size : 0;
+    return entry != nullptr ? sizeof(*entry) + RF_NAME_SIZE_MAX + entry->balancer.size : 0;
 }
 
 void rf_balancers_fini(struct rf_balancers *balancers)
@@ -27,15 +27,15 @@ void rf_balancers_fini(struct rf_balancers *balancers)
         rf_balancer_fini(&entry->balancer);
     }
     rf_map_fini(&balancers->groups);
-    *balancers = (struct rf_balancers){0};
+    *balancers = (struct rf_balancers){};
 }
 
 /* `entry` is that of the group, or NULL if it could not be allocated. */
 static struct rf_balancer *use_entry(struct rf_balancers *balancers, struct entry *entry,
                                      const struct rf_group *group, uint64_t now_ns)
 {
-    if (entry == NULL) {
-        return NULL;
+    if (entry == nullptr) {
+        return nullptr;
     }
     balancers->size += size_of(RF_LIST_ITEM(balancers->by_use.last, struct entry, link));
     if (rf_list_has(&balancers->by_use, &entry->link)) {
@@ -43,7 +43,7 @@ static struct rf_balancer *use_entry(struct rf_balancers *balancers, struct entr
         balancers->size -= size_of(entry);
     }
     struct entry *oldest;
-    while ((oldest = RF_LIST_FIRST(&balancers->by_use, struct entry, link)) != NULL &&
+    while ((oldest = RF_LIST_FIRST(&balancers->by_use, struct entry, link)) != nullptr &&
            (balancers->size > RF_BALANCERS_SIZE_MAX || oldest->expires_ns <= now_ns)) {
         rf_list_remove(&balancers->by_use, &oldest->link);
         balancers->size -= size_of(oldest);
@@ -53,13 +53,13 @@ static struct rf_balancer *use_entry(struct rf_balancers *balancers, struct entr
     rf_list_append(&balancers->by_use, &entry->link);
     entry->expires_ns = now_ns + RF_BALANCERS_IDLE_S * RF_S;
     entry->balancer.work = 0;
-    return rf_balancer_use(&entry->balancer, group) == 0 ? &entry->balancer : NULL;
+    return rf_balancer_use(&entry->balancer, group) == 0 ? &entry->balancer : nullptr;
 }
 
 struct rf_balancer *rf_balancers_use(struct rf_balancers *balancers, const struct rf_group *group,
                                      uint64_t now_ns)
 {
-    struct entry *entry = rf_map_get(&balancers->groups, sizeof(*entry), group->name, NULL);
+    struct entry *entry = rf_map_get(&balancers->groups, sizeof(*entry), group->name, nullptr);
     return use_entry(balancers, entry, group, now_ns);
 }
 
@@ -78,8 +78,8 @@ bool rf_balancers_choose(struct rf_balancers *balancers, const struct rf_group *
 {
     const bool may_allocate = balancers->size < NEARLY_FULL_SIZE ||
                               rf_random_below(&balancers->random, LOOKUPS_PER_ADMISSION) == 0;
-    struct entry *entry = rf_map_find(&balancers->groups, group->name, NULL);
-    if (entry == NULL && !may_allocate) {
+    struct entry *entry = rf_map_find(&balancers->groups, group->name, nullptr);
+    if (entry == nullptr && !may_allocate) {
         size_t search_work = 0;
         *ret_choice =
             rf_choose_without_balancer(group, hash, options->zone, balancers->zone, &search_work);
@@ -88,11 +88,11 @@ bool rf_balancers_choose(struct rf_balancers *balancers, const struct rf_group *
             return true;
         }
     }
-    if (entry == NULL) {
-        entry = rf_map_add(&balancers->groups, sizeof(*entry), group->name, NULL);
+    if (entry == nullptr) {
+        entry = rf_map_add(&balancers->groups, sizeof(*entry), group->name, nullptr);
     }
     struct rf_balancer *balancer = use_entry(balancers, entry, group, now_ns);
-    if (balancer == NULL) {
+    if (balancer == nullptr) {
         return false;
     }
     struct rf_match_options allowed = *options;

@@ -41,7 +41,7 @@ struct rf_hot_keys {
 struct rf_hot_keys *rf_hot_keys_new(void)
 {
     struct rf_hot_keys *hot = rf_alloc(sizeof(*hot));
-    (void)pthread_mutex_init(&hot->lock, NULL); /* cannot fail without attributes */
+    (void)pthread_mutex_init(&hot->lock, nullptr); /* cannot fail without attributes */
     hot->seed = rf_random_seed();
     return hot;
 }
@@ -115,7 +115,7 @@ static struct counter *add(struct counter counters[COUNTERS_COUNT], uint64_t gro
         each->count -= taken;
     }
     if (count <= taken) {
-        return NULL;
+        return nullptr;
     }
     *least = (struct counter){group, position, count - taken, 1};
     return least;
@@ -141,7 +141,7 @@ static void add_sample(struct rf_hot_keys *hot, const struct rf_group *group, st
     decay(hot, now_ns);
     (void)add(hot->groups, group_hash, 0, count);
     const struct counter *counter = add(hot->keys, group_hash, position, count);
-    if (hot->texts != NULL && counter != NULL && counter->samples_count == SAMPLES_MIN) {
+    if (hot->texts != nullptr && counter != nullptr && counter->samples_count == SAMPLES_MIN) {
         copy_text(hot->texts[counter - hot->keys], key);
     }
     (void)pthread_mutex_unlock(&hot->lock);
@@ -156,7 +156,7 @@ static uint64_t interval_of(const struct rf_sampler *sampler)
 void rf_sampler_offer(struct rf_sampler *sampler, const struct rf_group *group, struct rf_slice key,
                       uint64_t now_ns)
 {
-    if (rf_sampler_skip(sampler, 1, now_ns) || sampler->hot == NULL) {
+    if (rf_sampler_skip(sampler, 1, now_ns) || sampler->hot == nullptr) {
         return;
     }
     if (now_ns >= sampler->end_ns) {
@@ -190,26 +190,26 @@ static double find_top(struct rf_hot_keys *hot, uint64_t group,
     }
     *ret_count = count;
     const struct counter *total = add(hot->groups, group, 0, 0);
-    return total != NULL ? MAX(total->count, sum) : sum; /* both may be too low */
+    return total != nullptr ? MAX(total->count, sum) : sum; /* both may be too low */
 }
 
 /* The same key has different hashes in different groups. */
 static void set_hash(struct rf_hot_key *key, const struct rf_group *group, struct rf_secret secret)
 {
     uint8_t message[8 + RF_NAME_SIZE_MAX];
-    uint8_t code[EVP_MAX_MD_SIZE] = {0}; /* stays so if OpenSSL is out of memory */
+    uint8_t code[EVP_MAX_MD_SIZE] = {}; /* stays so if OpenSSL is out of memory */
     rf_store_le64(message, key->position);
     memcpy(message + 8, group->name, group->name_size);
     (void)HMAC(EVP_sha256(), secret.bytes, sizeof(secret.bytes), message, 8 + group->name_size,
-               code, NULL);
+               code, nullptr);
     (void)snprintf(key->hash, sizeof(key->hash), "%016" PRIx64, rf_load_le64(code));
 }
 
 void rf_hot_keys_list(struct rf_hot_keys *hot, const struct rf_group *group, uint64_t now_ns,
                       struct rf_hot_list *ret_list)
 {
-    *ret_list = (struct rf_hot_list){0};
-    if (hot == NULL) {
+    *ret_list = (struct rf_hot_list){};
+    if (hot == nullptr) {
         return;
     }
     const struct counter *top[RF_HOT_KEYS_MAX + 1];
@@ -219,14 +219,14 @@ void rf_hot_keys_list(struct rf_hot_keys *hot, const struct rf_group *group, uin
     for (size_t i = 0; i < ret_list->count; i++) {
         ret_list->keys[i].share = top[i]->count / total;
         ret_list->keys[i].position = top[i]->position;
-        if (hot->texts != NULL) {
+        if (hot->texts != nullptr) {
             memcpy(ret_list->keys[i].text, hot->texts[top[i] - hot->keys], RF_HOT_TEXT_SIZE);
         }
     }
     const struct rf_secret secret = hot->secret;
     (void)pthread_mutex_unlock(&hot->lock);
     ret_list->rate = total / MEAN_AGE_S;
-    ret_list->has_texts = hot->texts != NULL;
+    ret_list->has_texts = hot->texts != nullptr;
     for (size_t i = 0; i < ret_list->count; i++) {
         struct rf_hot_key *key = &ret_list->keys[i];
         key->owner = rf_group_slot(group, rf_ring_owner(group->ring, key->position))->id;

@@ -28,7 +28,7 @@ static bool states_the_same(const struct rf_lease *stored, const struct rf_lease
 static const struct rf_member *record_of(const struct rf_pending_write *put)
 {
     const struct rf_lease *request = &put->request.lease;
-    if (put->stored != NULL && states_the_same(put->stored, request)) {
+    if (put->stored != nullptr && states_the_same(put->stored, request)) {
         return rf_record_retain(&put->stored->member);
     }
     return rf_record_new_of(rf_lease_fields, request, sizeof(*request));
@@ -43,10 +43,10 @@ static size_t size_of(const struct rf_held_lease *held)
 struct rf_held_lease *rf_held_lease_new(struct rf_pending_write *put, uint64_t now_ns)
 {
     const struct rf_member *record = record_of(put);
-    struct rf_held_lease *held = record != NULL ? malloc(sizeof(*held)) : NULL;
-    if (held == NULL) {
+    struct rf_held_lease *held = record != nullptr ? malloc(sizeof(*held)) : nullptr;
+    if (held == nullptr) {
         rf_record_release(record);
-        return NULL;
+        return nullptr;
     }
     *held = (struct rf_held_lease){.lease = (const struct rf_lease *)record,
                                    .delegation = put->delegation,
@@ -57,7 +57,7 @@ struct rf_held_lease *rf_held_lease_new(struct rf_pending_write *put, uint64_t n
                                    .allows_local = put->request.lease.allows_local,
                                    .holds_unconfirmed = put->request.holds_unconfirmed};
     memcpy(held->token_hash, put->token_hash, sizeof(held->token_hash));
-    put->delegation = NULL;
+    put->delegation = nullptr;
     /* The limit is not checked, because the PUT takes more and is freed next. */
     atomic_fetch_add(&held->queue->pending_size, size_of(held));
     return held;
@@ -75,8 +75,8 @@ bool rf_held_lease_is_renewal(const struct rf_held_lease *held, const struct rf_
                               const struct rf_lease_request *request)
 {
     return request->is_held && request->holds_unconfirmed == held->holds_unconfirmed &&
-           states_the_same(held->lease, &request->lease) && held->has_token == (token != NULL) &&
-           (token == NULL || memcmp(token->hash, held->token_hash, sizeof(token->hash)) == 0);
+           states_the_same(held->lease, &request->lease) && held->has_token == (token != nullptr) &&
+           (token == nullptr || memcmp(token->hash, held->token_hash, sizeof(token->hash)) == 0);
 }
 
 void rf_held_lease_report_close(const struct rf_held_lease *held)
@@ -86,10 +86,10 @@ void rf_held_lease_report_close(const struct rf_held_lease *held)
     request.sequence = held->sequence;
     request.lease.allows_local = held->allows_local;
     struct rf_pending_write *closed = rf_pending_write_new(held->queue, &request, true);
-    if (closed == NULL) {
+    if (closed == nullptr) {
         return;
     }
     closed->has_token = held->has_token;
     memcpy(closed->token_hash, held->token_hash, sizeof(closed->token_hash));
-    rf_pending_write_submit(closed, NULL);
+    rf_pending_write_submit(closed, nullptr);
 }

@@ -49,7 +49,7 @@ int rf_lease_draft_set(struct rf_lease_draft *draft, const struct rf_field *fiel
                        struct rf_slice value, struct rf_error *err)
 {
     if (field->type == RF_FIELD_TEXT) {
-        const char *text = NULL;
+        const char *text = nullptr;
         const int code = copy_text(draft, field->name, value, rf_field_size_max(field), &text, err);
         rf_field_set_text(field, &draft->request.lease, text);
         return code;
@@ -78,7 +78,7 @@ static void stage(struct rf_writes *writes, struct rf_pending_write *pending)
 static void set_done(struct rf_pending_write *pending)
 {
     pending->origin.phase = RF_WRITE_DONE;
-    if (pending->origin.is_woken != NULL) {
+    if (pending->origin.is_woken != nullptr) {
         *pending->origin.is_woken = true;
     }
 }
@@ -105,7 +105,7 @@ static void dispose(struct rf_pending_write *pending)
     if (pending->origin.is_client_closed && pending->request.is_held &&
         pending->lease_result.instance != 0) {
         pending->request.op = RF_LEASE_CLOSED;
-        rf_pending_write_submit(pending, NULL);
+        rf_pending_write_submit(pending, nullptr);
     } else {
         rf_pending_write_free(pending);
     }
@@ -115,10 +115,11 @@ void rf_writes_collect(struct rf_writes *writes,
                        void (*wake)(void *context, struct rf_client_state *client_state),
                        void *context)
 {
-    struct rf_list returned = {0};
+    struct rf_list returned = {};
     rf_write_inbox_take(writes->inbox, &returned);
-    for (struct rf_pending_write *pending; (pending = rf_pending_write_pop(&returned)) != NULL;) {
-        if (pending->origin.client_state == NULL) {
+    for (struct rf_pending_write *pending;
+         (pending = rf_pending_write_pop(&returned)) != nullptr;) {
+        if (pending->origin.client_state == nullptr) {
             dispose(pending);
         } else if (pending->needs_recheck) {
             stage(writes, pending);
@@ -131,7 +132,7 @@ void rf_writes_collect(struct rf_writes *writes,
 
 void rf_writes_end_held(struct rf_client_state *client_state, bool is_stopping)
 {
-    while (client_state->held_leases != NULL) {
+    while (client_state->held_leases != nullptr) {
         struct rf_held_lease *held = client_state->held_leases;
         client_state->held_leases = held->next;
         if (client_state->is_closed_by_client && !is_stopping) {
@@ -150,7 +151,7 @@ static void note_refusal(struct rf_write_queue *queue, const struct rf_lease_req
 
 void rf_writes_extend_held(const struct rf_client_state *client_state)
 {
-    for (const struct rf_held_lease *held = client_state->held_leases; held != NULL;
+    for (const struct rf_held_lease *held = client_state->held_leases; held != nullptr;
          held = held->next) {
         rf_renewals_refuse(&held->queue->renewals, &held->lease->member, rf_clock_boot_ns());
     }
@@ -159,7 +160,7 @@ void rf_writes_extend_held(const struct rf_client_state *client_state)
 uint64_t rf_writes_leases_end_ns(const struct rf_client_state *client_state)
 {
     uint64_t end_ns = client_state->unheld_leases_end_ns;
-    for (const struct rf_held_lease *held = client_state->held_leases; held != NULL;
+    for (const struct rf_held_lease *held = client_state->held_leases; held != nullptr;
          held = held->next) {
         end_ns = MAX(end_ns, held->answered_ns + held->lease->member.ttl_s * RF_S);
     }
@@ -168,13 +169,13 @@ uint64_t rf_writes_leases_end_ns(const struct rf_client_state *client_state)
 
 void rf_service_end_write(struct rf_writes *writes, struct rf_pending_write *pending)
 {
-    if (pending == NULL) {
+    if (pending == nullptr) {
         return;
     }
     struct rf_write_origin *origin = &pending->origin;
     origin->client_state->writes_count--;
     origin->is_client_closed = origin->client_state->is_closed_by_client;
-    origin->client_state = NULL;
+    origin->client_state = nullptr;
     if (origin->phase == RF_WRITE_SUBMITTED) {
         rf_pending_write_abandon(pending);
         return;
@@ -192,14 +193,14 @@ static struct rf_pending_write *start(const struct rf_service_context *context,
                                       struct rf_error *err)
 {
     struct rf_pending_write *pending = rf_pending_write_new(
-        request == NULL ? context->info->admin : context->info->writes, request, is_renewal);
-    if (pending == NULL) {
+        request == nullptr ? context->info->admin : context->info->writes, request, is_renewal);
+    if (pending == nullptr) {
         rf_counter_add(&context->counters->writes_refused, 1);
         (void)rf_error_set(err, -ENOMEM,
                            "pending writes and connections with leases have reached their limit "
                            "of %d MiB, or memory is exhausted; retry on another registry",
                            RF_PENDING_WRITES_SIZE_MAX >> 20);
-        return NULL;
+        return nullptr;
     }
     pending->origin = (struct rf_write_origin){
         .client_state = caller->client_state,
@@ -208,7 +209,7 @@ static struct rf_pending_write *start(const struct rf_service_context *context,
         .staged_ns = context->now_ns,
     };
     pending->client = context->principal.address;
-    pending->has_token = caller->token != NULL;
+    pending->has_token = caller->token != nullptr;
     if (pending->has_token) {
         memcpy(pending->token_hash, caller->token->hash, sizeof(pending->token_hash));
     }
@@ -234,9 +235,9 @@ static struct rf_write_step ended(enum rf_code code, const char *message)
 static int check_target(const struct rf_lease_request *request, struct rf_error *err)
 {
     struct rf_host_port service;
-    if (request->op == RF_LEASE_DELETE || request->lease.check == NULL ||
+    if (request->op == RF_LEASE_DELETE || request->lease.check == nullptr ||
         request->lease.allows_local ||
-        rf_host_port_parse(request->lease.member.addr, 0, &service, NULL) < 0 ||
+        rf_host_port_parse(request->lease.member.addr, 0, &service, nullptr) < 0 ||
         !rf_host_is_local_ip(service.host)) {
         return 0;
     }
@@ -258,7 +259,7 @@ static struct rf_held_lease **find_held(struct rf_client_state *client_state,
                                         const struct rf_member *member, size_t *ret_index)
 {
     struct rf_held_lease **link = &client_state->held_leases;
-    for (*ret_index = 0; *link != NULL; link = &(*link)->next, ++*ret_index) {
+    for (*ret_index = 0; *link != nullptr; link = &(*link)->next, ++*ret_index) {
         const struct rf_member *held = &(*link)->lease->member;
         if (strcmp(held->id, member->id) == 0 && strcmp(held->group, member->group) == 0) {
             break;
@@ -275,7 +276,7 @@ static bool update_held(struct rf_pending_write *pending, enum rf_code code, uin
     size_t index;
     struct rf_held_lease **link = find_held(pending->origin.client_state, &lease->member, &index);
     struct rf_held_lease *held = *link;
-    if (held != NULL) {
+    if (held != nullptr) {
         if (pending->request.op == RF_LEASE_PUT &&
             held->lease->member.instance == lease->member.instance &&
             held->sequence > pending->request.sequence) {
@@ -287,8 +288,8 @@ static bool update_held(struct rf_pending_write *pending, enum rf_code code, uin
     /* A client that has not asked for it closes the connection after an unconfirmed write. */
     const bool is_kept = code == RF_CODE_OK || code == RF_CODE_SUPERSEDED ||
                          (code == RF_CODE_UNCONFIRMED && pending->request.holds_unconfirmed);
-    held = pending->request.is_held && is_kept ? rf_held_lease_new(pending, now_ns) : NULL;
-    if (held == NULL) {
+    held = pending->request.is_held && is_kept ? rf_held_lease_new(pending, now_ns) : nullptr;
+    if (held == nullptr) {
         return false;
     }
     held->next = *link;
@@ -301,14 +302,14 @@ static bool may_hold(const struct rf_service_context *context, const struct rf_t
                      const struct rf_held_lease *held)
 {
     return rf_authorize(context, token, RF_ACCESS_REGISTER,
-                        rf_slice_text(held->lease->member.group), NULL) == 0;
+                        rf_slice_text(held->lease->member.group), nullptr) == 0;
 }
 
 bool rf_service_may_hold_leases(const struct rf_service_context *context,
                                 const struct rf_token *token,
                                 const struct rf_client_state *client_state)
 {
-    for (const struct rf_held_lease *held = client_state->held_leases; held != NULL;
+    for (const struct rf_held_lease *held = client_state->held_leases; held != nullptr;
          held = held->next) {
         if (!may_hold(context, token, held)) {
             return false;
@@ -322,8 +323,8 @@ static bool is_listed(const struct rf_catalog *catalog, const struct rf_member *
 {
     const struct rf_group *group = rf_catalog_group(catalog, named->group, strlen(named->group));
     const struct rf_member *member =
-        group != NULL ? rf_group_member(group, rf_slice_text(named->id)) : NULL;
-    return member != NULL && member->source == RF_MEMBER_LEASE &&
+        group != nullptr ? rf_group_member(group, rf_slice_text(named->id)) : nullptr;
+    return member != nullptr && member->source == RF_MEMBER_LEASE &&
            rf_member_state_is_running(member->state);
 }
 
@@ -332,14 +333,14 @@ bool rf_service_renew_lease(const struct rf_service_context *context,
                             const struct rf_lease_request *request, struct rf_write_step *ret_step)
 {
     const struct rf_member *member = &request->lease.member;
-    if (request->op != RF_LEASE_PUT || member->group == NULL || member->id == NULL ||
+    if (request->op != RF_LEASE_PUT || member->group == nullptr || member->id == nullptr ||
         context->is_stopping) {
         return false;
     }
     size_t index;
     struct rf_held_lease *held = *find_held(caller->client_state, member, &index);
     /* A request that equals a valid one needs no validation. */
-    if (held == NULL || held->delegation == NULL ||
+    if (held == nullptr || held->delegation == nullptr ||
         !rf_held_lease_is_renewal(held, caller->token, request) ||
         !may_hold(context, caller->token, held) || !is_listed(context->catalog, member)) {
         return false;
@@ -363,7 +364,7 @@ int rf_service_start_lease(const struct rf_service_context *context,
 {
     const char *group = rf_lease_request_group(request);
     const int code = rf_authorize(context, caller->token, access_of(request),
-                                  rf_slice_text(group != NULL ? group : ""), err);
+                                  rf_slice_text(group != nullptr ? group : ""), err);
     if (code < 0) {
         return code;
     }
@@ -372,7 +373,7 @@ int rf_service_start_lease(const struct rf_service_context *context,
     }
     if (request->op == RF_LEASE_MARK) {
         *ret_pending = start(context, caller, request, false, err);
-        return *ret_pending != NULL ? 0 : -ENOMEM;
+        return *ret_pending != nullptr ? 0 : -ENOMEM;
     }
     struct rf_lease_request lease = *request;
     lease.lease.allows_local = context->info->writes->allows_local || context->principal.is_admin ||
@@ -382,19 +383,19 @@ int rf_service_start_lease(const struct rf_service_context *context,
     }
     size_t count;
     struct rf_held_lease *held = *find_held(caller->client_state, &lease.lease.member, &count);
-    if (lease.is_held && held == NULL && count >= RF_HELD_LEASES_MAX) {
+    if (lease.is_held && held == nullptr && count >= RF_HELD_LEASES_MAX) {
         return rf_error_set(err, RF_ELIMIT,
                             "this connection holds %zu leases, the limit; use another connection",
                             count);
     }
-    *ret_pending = start(context, caller, &lease, held != NULL, err);
-    if (*ret_pending == NULL) {
+    *ret_pending = start(context, caller, &lease, held != nullptr, err);
+    if (*ret_pending == nullptr) {
         note_refusal(context->info->writes, &lease);
         return -ENOMEM;
     }
-    if (held != NULL) { /* no later renewal may overtake this write */
+    if (held != nullptr) { /* no later renewal may overtake this write */
         rf_delegation_release(held->delegation);
-        held->delegation = NULL;
+        held->delegation = nullptr;
     }
     if (lease.op == RF_LEASE_PUT && !lease.is_held) {
         /* Stop holding the member's earlier lease now. The client may close without waiting for the
@@ -416,7 +417,7 @@ static struct rf_write_step result_of(const struct rf_pending_write *pending)
 {
     const struct rf_lease_result *result = &pending->lease_result;
     const int error = pending->result.code;
-    struct rf_write_step step = ended(RF_CODE_OK, NULL);
+    struct rf_write_step step = ended(RF_CODE_OK, nullptr);
     if (error == -EEXIST && result->instance != 0) {
         step = ended(RF_CODE_SUPERSEDED, pending->result.text);
     } else if (error < 0) {
@@ -474,8 +475,8 @@ int rf_service_start_admin(const struct rf_service_context *context,
                            const struct rf_admin_request *request,
                            struct rf_pending_write **ret_pending, struct rf_error *err)
 {
-    struct rf_pending_write *pending = start(context, caller, NULL, false, err);
-    if (pending == NULL) {
+    struct rf_pending_write *pending = start(context, caller, nullptr, false, err);
+    if (pending == nullptr) {
         return -ENOMEM;
     }
     pending->admin = *request;
@@ -493,5 +494,6 @@ struct rf_write_step rf_service_step_admin(const struct rf_service_context *cont
         return waiting(context->now_ns + RF_WRITE_TIMEOUT_MS * RF_MS);
     }
     const int code = pending->result.code;
-    return code < 0 ? ended(rf_code_of_error(code), pending->result.text) : ended(RF_CODE_OK, NULL);
+    return code < 0 ? ended(rf_code_of_error(code), pending->result.text)
+                    : ended(RF_CODE_OK, nullptr);
 }

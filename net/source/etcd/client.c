@@ -138,10 +138,10 @@ static int compare_addresses(const void *left, const void *right)
 static void poll_lookup(struct host *host)
 {
     const int count =
-        host->lookup != NULL ? rf_lookup_take(host->lookup, host->addresses, NULL) : 0;
+        host->lookup != nullptr ? rf_lookup_take(host->lookup, host->addresses, nullptr) : 0;
     if (count != -EINPROGRESS) {
         rf_lookup_free(host->lookup);
-        host->lookup = NULL;
+        host->lookup = nullptr;
     }
     if (count > 0) {
         host->count = (size_t)count;
@@ -156,9 +156,9 @@ static void start_lookups(struct rf_etcd_client *client)
         struct rf_host_port name;
         struct rf_lookup *lookup;
         poll_lookup(host); /* the answer for an unused URL may be very old */
-        if (host->lookup == NULL &&
-            rf_host_port_parse(rf_etcd_last_segment(url_of(client, i)), 0, &name, NULL) == 0 &&
-            !rf_host_is_ip(name.host) && rf_lookup_start(&name, -1, &lookup, NULL) == 0) {
+        if (host->lookup == nullptr &&
+            rf_host_port_parse(rf_etcd_last_segment(url_of(client, i)), 0, &name, nullptr) == 0 &&
+            !rf_host_is_ip(name.host) && rf_lookup_start(&name, -1, &lookup, nullptr) == 0) {
             host->lookup = lookup;
             host->wait_end_ns = rf_clock_ns() + LOOKUP_WAIT_MS * RF_MS;
         }
@@ -176,7 +176,7 @@ static bool awaits_lookup(const struct rf_etcd_call *call, uint64_t now_ns)
     struct rf_etcd_client *client = call->client;
     struct host *host = &client->hosts[next_endpoint(call) % client->options->endpoints_count];
     poll_lookup(host);
-    return host->lookup != NULL && now_ns < host->wait_end_ns;
+    return host->lookup != nullptr && now_ns < host->wait_end_ns;
 }
 
 /* Returns the value for CURLOPT_CONNECT_TO, or NULL to let libcurl choose. */
@@ -185,11 +185,11 @@ static struct curl_slist *choose_address(const struct rf_etcd_client *client, si
     const size_t urls_count = client->options->endpoints_count;
     const struct host *host = &client->hosts[endpoint % urls_count];
     if (host->count == 0) {
-        return NULL;
+        return nullptr;
     }
     char text[2 + RF_ADDRESS_TEXT_SIZE] = "::"; /* for any host and port in the URL */
     (void)rf_address_format(&host->addresses[endpoint / urls_count % host->count], text + 2);
-    return rf_curl.slist_append(NULL, text);
+    return rf_curl.slist_append(nullptr, text);
 }
 
 /* ---- the end of a call ---- */
@@ -217,7 +217,7 @@ static void free_call(struct rf_etcd_call *call)
 {
     set_state(call, ENDED);
     rf_list_remove(&call->client->calls, &call->link);
-    if (call->method == &methods[RF_ETCD_AUTHENTICATE] && call->unsent.bytes != NULL) {
+    if (call->method == &methods[RF_ETCD_AUTHENTICATE] && call->unsent.bytes != nullptr) {
         explicit_bzero(call->unsent.bytes, call->unsent.capacity);
     }
     rf_etcd_frames_free(&call->unsent);
@@ -227,7 +227,7 @@ static void free_call(struct rf_etcd_call *call)
 
 void rf_etcd_call_cancel(struct rf_etcd_call *call)
 {
-    if (call != NULL) {
+    if (call != nullptr) {
         set_state(call, ENDED);
     }
 }
@@ -241,11 +241,11 @@ void rf_etcd_client_rotate(struct rf_etcd_client *client, const char *reason)
             fail(call, RF_EUNAVAILABLE, reason);
         }
     }
-    client->endpoint += client->multi != NULL; /* several callers may report the same failure */
+    client->endpoint += client->multi != nullptr; /* several callers may report the same failure */
     (void)rf_curl.multi_cleanup(client->multi);
-    client->multi = NULL;
+    client->multi = nullptr;
     start_lookups(client);
-    client->needs_token = client->options->user != NULL;
+    client->needs_token = client->options->user != nullptr;
 }
 
 /* Fails a call because of its endpoint, and moves the client to the next endpoint. The client does
@@ -308,7 +308,7 @@ static size_t take_header(const char *bytes, size_t item_size, size_t count, voi
     if (copy_header(line, "grpc-status: ", text)) {
         const size_t digit_count = strspn(text, "0123456789");
         call->status =
-            digit_count == 1 || digit_count == 2 ? (int)strtol(text, NULL, 10) : GRPC_NONE;
+            digit_count == 1 || digit_count == 2 ? (int)strtol(text, nullptr, 10) : GRPC_NONE;
     }
     (void)copy_header(line, "grpc-message: ", call->status_text);
     return count;
@@ -342,7 +342,7 @@ static bool open_transfer(struct rf_etcd_call *call)
         .http_version =
             is_tls || only_reuses ? CURL_HTTP_VERSION_2TLS : CURL_HTTP_VERSION_2_PRIOR_KNOWLEDGE,
         .headers = {"Content-Type: application/grpc", "TE: trailers", "Expect:", "hasleader: true",
-                    client->needs_token ? NULL : client->token_header},
+                    client->needs_token ? nullptr : client->token_header},
         .ca_file = client->options->ca_file,
         .connect_timeout_ms = CONNECT_TIMEOUT_MS,
         .on_header = take_header,
@@ -363,11 +363,11 @@ static bool open_transfer(struct rf_etcd_call *call)
 /* Multiplexing is off, so that a paused stream or a large response cannot delay other calls. */
 static bool open_multi(struct rf_etcd_client *client)
 {
-    if (client->multi != NULL) {
+    if (client->multi != nullptr) {
         return true;
     }
     client->multi = rf_curl.multi_init();
-    return client->multi != NULL &&
+    return client->multi != nullptr &&
            rf_curl.multi_setopt(client->multi, CURLMOPT_PIPELINING, (long)CURLPIPE_NOTHING) ==
                CURLM_OK &&
            rf_curl.multi_setopt(client->multi, CURLMOPT_MAXCONNECTS, (long)RF_ETCD_CALLS_MAX) ==
@@ -445,7 +445,7 @@ static int set_token(struct rf_etcd_client *client, struct rf_slice token, struc
                                 rf_etcd_client_endpoint(client));
         }
     }
-    char *header = NULL;
+    char *header = nullptr;
     if (token.size > 0 && asprintf(&header, "token: %.*s", (int)token.size, token.data) < 0) {
         return rf_error_set(err, -ENOMEM, "out of memory");
     }
@@ -464,10 +464,10 @@ static void on_token(void *context, const void *message, const struct rf_error *
     client->is_authenticating = false;
     /* It is not an error if etcd has authentication disabled. An operator may give the registries
      * their credentials before enabling authentication in etcd. */
-    if (failure != NULL && strstr(failure->text, "authentication is not enabled") == NULL) {
+    if (failure != nullptr && strstr(failure->text, "authentication is not enabled") == nullptr) {
         fail_waiting_calls(client, failure);
     } else if (set_token(client,
-                         failure == NULL ? rf_etcd_slice(response->token) : rf_slice(NULL, 0),
+                         failure == nullptr ? rf_etcd_slice(response->token) : rf_slice(nullptr, 0),
                          &err) < 0) {
         fail_waiting_calls(client, &err);
     }
@@ -514,9 +514,9 @@ static int code_of_status(const struct rf_etcd_call *call)
         break;
     }
     /* etcd reports these authentication errors as INVALID_ARGUMENT or UNKNOWN. */
-    if (strstr(call->status_text, "authentication failed") != NULL ||
-        strstr(call->status_text, "user name is empty") != NULL ||
-        strstr(call->status_text, "revision of auth store is old") != NULL) {
+    if (strstr(call->status_text, "authentication failed") != nullptr ||
+        strstr(call->status_text, "user name is empty") != nullptr ||
+        strstr(call->status_text, "revision of auth store is old") != nullptr) {
         return RF_EAUTH;
     }
     return call->status == GRPC_INVALID_ARGUMENT ? -EINVAL : -EIO;
@@ -524,7 +524,7 @@ static int code_of_status(const struct rf_etcd_call *call)
 
 bool rf_etcd_is_quota_refusal(const struct rf_error *failure)
 {
-    return failure->code == -ENOSPC && strstr(failure->text, "space exceeded") != NULL;
+    return failure->code == -ENOSPC && strstr(failure->text, "space exceeded") != nullptr;
 }
 
 static void fail_by_status(struct rf_etcd_call *call)
@@ -535,7 +535,7 @@ static void fail_by_status(struct rf_etcd_call *call)
         (void)snprintf(call->status_text, sizeof(call->status_text), "gRPC status %d",
                        call->status);
     }
-    if (code == RF_EAUTH && client->options->user != NULL &&
+    if (code == RF_EAUTH && client->options->user != nullptr &&
         call->method != &methods[RF_ETCD_AUTHENTICATE]) {
         client->needs_token |= call->token_number == client->token_number;
         if (!call->method->is_stream && !call->is_repeated) {
@@ -596,8 +596,8 @@ static bool deliver_response(struct rf_etcd_call *call)
     if (!call->method->is_stream) {
         set_state(call, ENDED);
     }
-    call->callback(call->context, response, NULL);
-    protobuf_c_message_free_unpacked(response, NULL);
+    call->callback(call->context, response, nullptr);
+    protobuf_c_message_free_unpacked(response, nullptr);
     return true;
 }
 
@@ -637,7 +637,7 @@ static void deliver(struct rf_etcd_call *call, uint64_t now_ns)
     }
     if (call->state == FAILED) {
         set_state(call, ENDED);
-        call->callback(call->context, NULL, &call->failure);
+        call->callback(call->context, nullptr, &call->failure);
     }
 }
 
@@ -687,7 +687,7 @@ void rf_etcd_client_run(struct rf_etcd_client *client, struct pollfd *fds, size_
     rf_transfers_wait(client->multi, fds, fd_count,
                       rf_earlier(until_ns, now_ns + POLL_MS_MAX * RF_MS));
     now_ns = rf_clock_ns();
-    if (client->multi != NULL && !rf_transfers_run(client->multi)) {
+    if (client->multi != nullptr && !rf_transfers_run(client->multi)) {
         rf_etcd_client_rotate(client, "libcurl has failed");
     }
     RF_LIST_EACH(call, &client->calls, struct rf_etcd_call, link) {
@@ -695,7 +695,7 @@ void rf_etcd_client_run(struct rf_etcd_client *client, struct pollfd *fds, size_
     }
     struct rf_etcd_call *next;
     for (struct rf_etcd_call *call = RF_LIST_FIRST(&client->calls, struct rf_etcd_call, link);
-         call != NULL; call = next) {
+         call != nullptr; call = next) {
         next = RF_LIST_NEXT(call, struct rf_etcd_call, link);
         if (call->state == ENDED) {
             free_call(call);
@@ -717,7 +717,7 @@ int rf_etcd_client_new(const struct rf_etcd_options *options, struct rf_log log,
                        struct rf_etcd_client **ret_client, struct rf_error *err)
 {
     RF_ASSERT(options->endpoints_count > 0 &&
-              (options->user == NULL || options->password_file != NULL));
+              (options->user == nullptr || options->password_file != nullptr));
     const int code = rf_curl_load(err);
     if (code < 0) {
         return code;
@@ -729,7 +729,7 @@ int rf_etcd_client_new(const struct rf_etcd_options *options, struct rf_log log,
         .tls_files = {.user = "etcd",
                       .paths = {options->ca_file, options->cert_file, options->key_file},
                       .log = &client->log},
-        .needs_token = options->user != NULL,
+        .needs_token = options->user != nullptr,
         .can_reuse_cleartext =
             rf_curl.version_info(CURLVERSION_NOW)->version_num >= CLEARTEXT_REUSE_VERSION,
     };
@@ -741,10 +741,10 @@ int rf_etcd_client_new(const struct rf_etcd_options *options, struct rf_log log,
 
 void rf_etcd_client_free(struct rf_etcd_client *client)
 {
-    if (client == NULL) {
+    if (client == nullptr) {
         return;
     }
-    while (client->calls.first != NULL) {
+    while (client->calls.first != nullptr) {
         free_call(RF_LIST_FIRST(&client->calls, struct rf_etcd_call, link));
     }
     (void)rf_curl.multi_cleanup(client->multi);

@@ -47,7 +47,7 @@ static void cancel_calls(struct rf_etcd_follower *follower)
 {
     rf_etcd_call_cancel(follower->read);
     rf_etcd_call_cancel(follower->watch);
-    follower->read = follower->watch = NULL;
+    follower->read = follower->watch = nullptr;
     follower->proven_ns = 0;
     follower->progress_ns = UINT64_MAX;
 }
@@ -106,7 +106,7 @@ static void on_failure(struct rf_etcd_follower *follower, const struct rf_error 
     /* The etcd client moves to the next endpoint by itself only for the errors in `has_rotated`.
      * Move on after any other error too, because the endpoint may be a gRPC server that is not
      * etcd. A missing permission for an imported prefix must not interrupt the other prefixes. */
-    if (!has_rotated && (code != RF_EDENIED || follower->config.import == NULL)) {
+    if (!has_rotated && (code != RF_EDENIED || follower->config.import == nullptr)) {
         rf_etcd_client_rotate(follower->config.client, "the watch of the registry has failed");
     }
 }
@@ -138,7 +138,7 @@ static int describe_cancel(const Etcd__WatchResponse *response, struct rf_error 
 static uint64_t hash_put(const Etcd__Event *event)
 {
     const Etcd__KeyValue *pair = event->kv;
-    if (pair == NULL || event->type == ETCD__EVENT__TYPE__DELETE) {
+    if (pair == nullptr || event->type == ETCD__EVENT__TYPE__DELETE) {
         return 0;
     }
     const uint64_t seed = (uint64_t)pair->mod_revision ^ (uint64_t)pair->lease;
@@ -164,9 +164,9 @@ static void on_watch(void *context, const void *message, const struct rf_error *
 {
     struct rf_etcd_follower *follower = context;
     const Etcd__WatchResponse *response = message;
-    struct rf_error err = {0};
-    if (failure != NULL) {
-        follower->watch = NULL;
+    struct rf_error err = {};
+    if (failure != nullptr) {
+        follower->watch = nullptr;
         on_failure(follower, failure);
     } else if (is_resumption_refused(follower, response)) {
         cancel_calls(follower);
@@ -181,7 +181,7 @@ static void on_watch(void *context, const void *message, const struct rf_error *
     } else if (response->n_events > 0) {
         follower->last_put = hash_put(response->events[response->n_events - 1]);
     } else if (follower->awaited_put == 0 && follower->answered.sent_ns != 0 &&
-               response->header != NULL &&
+               response->header != nullptr &&
                response->header->revision >= follower->answered.revision) {
         follower->outage_ns = rf_etcd_follower_outage_ns(follower, rf_clock_ns());
         follower->proven_ns = follower->contact_ns = follower->answered.sent_ns;
@@ -207,7 +207,7 @@ static void start_watch(struct rf_etcd_follower *follower)
     request.create = &create;
     follower->awaited_put = follower->last_put;
     follower->last_put = 0;
-    follower->answered = (struct rf_etcd_read){0};
+    follower->answered = (struct rf_etcd_read){};
     follower->next_ns = UINT64_MAX; /* no proof starts until etcd has created the watch */
     follower->deadline_ns = rf_clock_ns() + RF_ETCD_STALE_MS * RF_MS;
     follower->watch = rf_etcd_call_start(follower->config.client, RF_ETCD_WATCH, &request.base, 0,
@@ -220,12 +220,12 @@ static void on_proof(void *context, const void *message, const struct rf_error *
 {
     struct rf_etcd_follower *follower = context;
     const Etcd__RangeResponse *response = message;
-    follower->read = NULL;
-    if (failure != NULL) {
+    follower->read = nullptr;
+    if (failure != nullptr) {
         on_failure(follower, failure);
         return;
     }
-    const int64_t revision = response->header != NULL ? response->header->revision : 0;
+    const int64_t revision = response->header != nullptr ? response->header->revision : 0;
     if (revision < follower->pending.revision) {
         struct rf_error err;
         (void)rf_error_set(&err, RF_EUNAVAILABLE, "the revision fell from %" PRId64 " to %" PRId64,
@@ -281,7 +281,7 @@ static void start_page(struct rf_etcd_follower *follower, ProtobufCBinaryData fi
 static void start_page_after(struct rf_etcd_follower *follower, ProtobufCBinaryData last)
 {
     uint8_t *next = calloc(last.len + 1, 1);
-    if (next == NULL) {
+    if (next == nullptr) {
         fail_memory(follower);
         return;
     }
@@ -293,7 +293,7 @@ static void start_page_after(struct rf_etcd_follower *follower, ProtobufCBinaryD
 static int apply_page(struct rf_etcd_follower *follower, const Etcd__RangeResponse *page,
                       struct rf_error *err)
 {
-    if (page->header == NULL || page->header->revision <= 0 ||
+    if (page->header == nullptr || page->header->revision <= 0 ||
         (page->more && (page->n_kvs == 0 || page->kvs[page->n_kvs - 1]->key.len == 0))) {
         return rf_error_set(err, RF_EMALFORMED, "a page of the list is incomplete");
     }
@@ -307,7 +307,7 @@ static int apply_page(struct rf_etcd_follower *follower, const Etcd__RangeRespon
         code = rf_etcd_store_apply(follower->config.store, page->kvs[i], false, err);
     }
     if (code == 0 && !page->more) {
-        if (follower->config.begin_commit != NULL) {
+        if (follower->config.begin_commit != nullptr) {
             follower->config.begin_commit(follower->config.context);
         }
         code = rf_etcd_store_commit(follower->config.store, follower->start_revision, err);
@@ -319,9 +319,9 @@ static void on_page(void *context, const void *message, const struct rf_error *f
 {
     struct rf_etcd_follower *follower = context;
     const Etcd__RangeResponse *page = message;
-    struct rf_error err = {0};
-    follower->read = NULL;
-    if (failure != NULL) {
+    struct rf_error err = {};
+    follower->read = nullptr;
+    if (failure != nullptr) {
         follower->page_size -= failure->code == RF_ELIMIT ? follower->page_size / 2 : 0;
         on_failure(follower, failure);
     } else if (apply_page(follower, page, &err) < 0) {
@@ -329,7 +329,7 @@ static void on_page(void *context, const void *message, const struct rf_error *f
     } else if (page->more) {
         start_page_after(follower, page->kvs[page->n_kvs - 1]->key);
     } else {
-        if (follower->config.end_commit != NULL) {
+        if (follower->config.end_commit != nullptr) {
             follower->config.end_commit(follower->config.context);
         }
         rf_mirror_sweep_skipped(follower->config.mirror, follower->prefix, follower->listed_ns);
@@ -348,13 +348,13 @@ void rf_etcd_follower_init(struct rf_etcd_follower *follower,
         .random = {rf_random_seed()},
     };
     (void)snprintf(follower->prefix, sizeof(follower->prefix),
-                   config->import != NULL ? "%s" : "%s/",
-                   config->import != NULL ? config->import->prefix : config->options->prefix);
+                   config->import != nullptr ? "%s" : "%s/",
+                   config->import != nullptr ? config->import->prefix : config->options->prefix);
 }
 
 uint64_t rf_etcd_follower_run(struct rf_etcd_follower *follower, uint64_t now_ns)
 {
-    if (follower->watch != NULL && now_ns >= follower->deadline_ns) {
+    if (follower->watch != nullptr && now_ns >= follower->deadline_ns) {
         struct rf_error err;
         if (follower->proven_ns == 0 && follower->awaited_put == 0 &&
             follower->answered.sent_ns + 2 * RF_MS * PROOF_INTERVAL_MS > now_ns) {
@@ -368,8 +368,8 @@ uint64_t rf_etcd_follower_run(struct rf_etcd_follower *follower, uint64_t now_ns
     if (now_ns >= follower->progress_ns) {
         request_progress(follower, now_ns);
     }
-    if (follower->read == NULL && now_ns >= follower->next_ns) {
-        if (follower->watch != NULL) {
+    if (follower->read == nullptr && now_ns >= follower->next_ns) {
+        if (follower->watch != nullptr) {
             start_proof(follower, now_ns);
         } else if (follower->last_put != 0) {
             follower->start_revision = rf_etcd_store_revision(follower->config.store);
@@ -380,8 +380,8 @@ uint64_t rf_etcd_follower_run(struct rf_etcd_follower *follower, uint64_t now_ns
             start_page(follower, bound(follower, '/', first));
         }
     }
-    return rf_earlier(follower->watch != NULL
+    return rf_earlier(follower->watch != nullptr
                           ? rf_earlier(follower->deadline_ns, follower->progress_ns)
                           : UINT64_MAX,
-                      follower->read == NULL ? follower->next_ns : UINT64_MAX);
+                      follower->read == nullptr ? follower->next_ns : UINT64_MAX);
 }

@@ -86,5 +86,5 @@ void rf_etcd_follower_skip(const struct rf_etcd_follower *follower, struct rf_sl
 /* Whether the store has a complete list, and the watch is delivering changes. */
 static inline bool rf_etcd_follower_is_watching(const struct rf_etcd_follower *follower)
 {
-    return follower->watch != NULL && follower->awaited_put == 0;
+    return follower->watch != nullptr && follower->awaited_put == 0;
 }

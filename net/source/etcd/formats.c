@@ -67,7 +67,7 @@ int rf_etcd_import_parse_key(const struct rf_etcd_import *import, struct rf_slic
         memcpy(text, key.data, key.size);
     }
     char *slash = strrchr(text, '/');
-    if (slash != NULL && slash[1] != '\0' && strlen(text) == key.size &&
+    if (slash != nullptr && slash[1] != '\0' && strlen(text) == key.size &&
         rf_text_is_printable(text)) {
         const char *group = text + prefix_size;
         strcpy(ret_name->id, group);
@@ -90,10 +90,10 @@ int rf_etcd_import_parse_key(const struct rf_etcd_import *import, struct rf_slic
 /* Returns NULL if there is no such field. Of an array on the way, it takes the first element. */
 static json_t *follow(json_t *json, const json_path path)
 {
-    for (const char *const *name = path; *name != NULL; name++) {
+    for (const char *const *name = path; *name != nullptr; name++) {
         json = rf_etcd_json_get(json_is_array(json) ? json_array_get(json, 0) : json, *name);
     }
-    return path[0] != NULL ? json : NULL;
+    return path[0] != nullptr ? json : nullptr;
 }
 
 /* Returns the first URL of a list that begins with `scheme`, or NULL. */
@@ -101,22 +101,22 @@ static const char *find_url(const json_t *json, const char *scheme)
 {
     for (size_t i = 0; i < json_array_size(json); i++) {
         const char *url = json_string_value(json_array_get(json, i));
-        if (url != NULL && strncmp(url, scheme, strlen(scheme)) == 0) {
+        if (url != nullptr && strncmp(url, scheme, strlen(scheme)) == 0) {
             return url;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Reads an address, or a list of URLs. Without a `scheme` it prefers the first URL for gRPC. */
 static struct rf_slice read_address(const json_t *json, const char *scheme)
 {
-    const char *text = find_url(json, scheme != NULL ? scheme : "grpc");
-    if (text == NULL && scheme == NULL) {
+    const char *text = find_url(json, scheme != nullptr ? scheme : "grpc");
+    if (text == nullptr && scheme == nullptr) {
         text = json_string_value(json_is_array(json) ? json_array_get(json, 0) : json);
     }
-    const char *host = text != NULL ? strstr(text, "://") : NULL;
-    return host != NULL ? rf_slice(host + 3, strcspn(host + 3, "/?")) : rf_slice_text(text);
+    const char *host = text != nullptr ? strstr(text, "://") : nullptr;
+    return host != nullptr ? rf_slice(host + 3, strcspn(host + 3, "/?")) : rf_slice_text(text);
 }
 
 /* In the placements whose weights are numbers of points, the framework's default weight becomes
@@ -147,11 +147,11 @@ int rf_etcd_import_parse_value(const struct rf_etcd_import *import, const char *
                                struct rf_slice text, union rf_etcd_value **ret_value,
                                size_t *ret_size, struct rf_error *err)
 {
-    json_t *root = NULL;
-    int code = rf_etcd_json_load(text, &root, NULL) == -ENOMEM ? -ENOMEM : -EINVAL;
+    json_t *root = nullptr;
+    int code = rf_etcd_json_load(text, &root, nullptr) == -ENOMEM ? -ENOMEM : -EINVAL;
     for (size_t i = 0; i < FORMATS_COUNT && code == -EINVAL; i++) {
         const struct format *format = &formats[i];
-        const bool is_plain = format->addr[0] == NULL;
+        const bool is_plain = format->addr[0] == nullptr;
         const json_t *addr = follow(root, format->addr);
         if ((import->formats >> i & 1) != 0) {
             code = rf_etcd_member_new(is_plain ? text : read_address(addr, format->scheme),
@@ -159,10 +159,10 @@ int rf_etcd_import_parse_value(const struct rf_etcd_import *import, const char *
         }
         if (code == 0) {
             struct rf_member *member = &(*ret_value)->lease.member;
-            (*ret_value)->service.is_grpc = format->scheme != NULL
+            (*ret_value)->service.is_grpc = format->scheme != nullptr
                                                 ? strcmp(format->scheme, "grpc") == 0
-                                                : find_url(addr, "grpc") != NULL;
-            member->id = is_plain || is_generated(id) ? member->addr : NULL;
+                                                : find_url(addr, "grpc") != nullptr;
+            member->id = is_plain || is_generated(id) ? member->addr : nullptr;
             if (format->weight_default != 0) {
                 read_weight(format, follow(root, format->weight), member);
             }

@@ -19,8 +19,8 @@ static uint8_t *extend(struct rf_etcd_frames *frames, size_t size)
     if (size > frames->capacity - frames->end) {
         const size_t capacity = frames->end + frames->end / 2 + size;
         uint8_t *bytes = realloc(frames->bytes, capacity);
-        if (bytes == NULL) {
-            return NULL;
+        if (bytes == nullptr) {
+            return nullptr;
         }
         frames->bytes = bytes;
         frames->capacity = capacity;
@@ -35,7 +35,7 @@ int rf_etcd_frames_add_bytes(struct rf_etcd_frames *frames, struct rf_slice byte
         return 0;
     }
     uint8_t *at = extend(frames, bytes.size);
-    if (at == NULL) {
+    if (at == nullptr) {
         return -ENOMEM;
     }
     memcpy(at, bytes.data, bytes.size);
@@ -46,7 +46,7 @@ int rf_etcd_frames_add_message(struct rf_etcd_frames *frames, const ProtobufCMes
 {
     const size_t size = protobuf_c_message_get_packed_size(message);
     uint8_t *at = extend(frames, PREFIX_SIZE + size);
-    if (at == NULL) {
+    if (at == nullptr) {
         return -ENOMEM;
     }
     at[0] = 0;
@@ -72,16 +72,16 @@ int rf_etcd_frames_next(struct rf_etcd_frames *frames, const ProtobufCMessageDes
     if (frames->end - frames->start - PREFIX_SIZE < size) {
         return RF_EMORE;
     }
-    *ret_message = protobuf_c_message_unpack(type, NULL, size, at + PREFIX_SIZE);
+    *ret_message = protobuf_c_message_unpack(type, nullptr, size, at + PREFIX_SIZE);
     frames->start += PREFIX_SIZE + size;
     if (frames->start == frames->end && frames->capacity > IDLE_CAPACITY_MAX) {
         rf_etcd_frames_free(frames);
     }
-    return *ret_message != NULL ? 0 : RF_EMALFORMED;
+    return *ret_message != nullptr ? 0 : RF_EMALFORMED;
 }
 
 void rf_etcd_frames_free(struct rf_etcd_frames *frames)
 {
     free(frames->bytes);
-    *frames = (struct rf_etcd_frames){0};
+    *frames = (struct rf_etcd_frames){};
 }

@@ -19,7 +19,7 @@ static bool is_missing(const struct rf_etcd_keys *keys, const struct rf_member *
 {
     const struct rf_etcd_entry *ended = rf_etcd_keys_find(keys, RF_ETCD_ENDED, member->id);
     return !rf_etcd_entry_is_ready(keys, rf_etcd_keys_find(keys, RF_ETCD_MEMBER, member->id)) &&
-           rf_etcd_tombstone_find(rf_etcd_ended_of(ended), member->instance) == NULL;
+           rf_etcd_tombstone_find(rf_etcd_ended_of(ended), member->instance) == nullptr;
 }
 
 /* ---- time ---- */
@@ -104,18 +104,18 @@ static void free_kept(const struct rf_etcd_kept *kept)
 static bool keep(struct rf_etcd_hold *hold, const struct rf_lease *lease,
                  const struct rf_etcd_entry *entry, uint64_t now_ns)
 {
-    if (rf_etcd_hold_find(hold, lease->member.id) != NULL) {
+    if (rf_etcd_hold_find(hold, lease->member.id) != nullptr) {
         return true;
     }
     struct rf_etcd_kept *kept = malloc(sizeof(*kept) + rf_fields_size(rf_lease_fields, lease));
-    if (kept == NULL) {
+    if (kept == nullptr) {
         return false;
     }
-    *kept = (struct rf_etcd_kept){*lease, entry != NULL ? rf_etcd_entry_retain(entry) : NULL};
+    *kept = (struct rf_etcd_kept){*lease, entry != nullptr ? rf_etcd_entry_retain(entry) : nullptr};
     char *at = kept->texts;
     rf_fields_put(rf_lease_fields, &kept->lease, &at);
     start(hold, now_ns);
-    if (rf_tree_put(&hold->kept, NULL, kept, 1) < 0) {
+    if (rf_tree_put(&hold->kept, nullptr, kept, 1) < 0) {
         free_kept(kept);
         return false;
     }
@@ -124,7 +124,8 @@ static bool keep(struct rf_etcd_hold *hold, const struct rf_lease *lease,
     } else {
         hold->leases_count++;
         note_expiry(hold, rf_freshness_wait_s(lease->member.ttl_s),
-                    entry == NULL || entry->mod_revision <= hold->gaps->resumed_revision, now_ns);
+                    entry == nullptr || entry->mod_revision <= hold->gaps->resumed_revision,
+                    now_ns);
     }
     hold->changed(hold, kept, true);
     return true;
@@ -150,7 +151,7 @@ static bool keep_expired(struct rf_etcd_hold *hold, const struct rf_etcd_keys *k
         const struct rf_etcd_entry *before = diff.before;
         const struct rf_etcd_entry *after = diff.after;
         if (!may_keep(hold, before, now_ns) ||
-            (after != NULL && after->create_revision == before->create_revision)) {
+            (after != nullptr && after->create_revision == before->create_revision)) {
             continue;
         }
         struct rf_lease lease = before->value->lease;
@@ -169,11 +170,12 @@ static bool drop_found(struct rf_etcd_hold *hold, const struct rf_etcd_keys *key
     struct rf_tree_diff diff = rf_tree_compare(hold->keys.trees[kind], keys->trees[kind]);
     while (rf_tree_count(hold->kept) > 0 && rf_tree_diff_next(&diff)) {
         const struct rf_etcd_entry *entry = diff.after;
-        const struct rf_etcd_kept *kept = entry != NULL ? rf_etcd_hold_find(hold, entry->id) : NULL;
-        if (kept == NULL || is_missing(keys, &kept->lease.member)) {
+        const struct rf_etcd_kept *kept =
+            entry != nullptr ? rf_etcd_hold_find(hold, entry->id) : nullptr;
+        if (kept == nullptr || is_missing(keys, &kept->lease.member)) {
             continue;
         }
-        if (rf_tree_remove(&hold->kept, NULL, entry->id) < 0) {
+        if (rf_tree_remove(&hold->kept, nullptr, entry->id) < 0) {
             return false;
         }
         hold->leases_count -= kept->lease.member.ttl_s != 0;
@@ -219,14 +221,14 @@ bool rf_etcd_hold_restore(struct rf_etcd_hold *hold, const struct rf_etcd_keys *
                           const struct rf_group_state *saved, const struct rf_etcd_seal *seal,
                           uint64_t now_ns)
 {
-    RF_TREE_EACH(struct rf_member, member, saved != NULL ? saved->members : NULL) {
+    RF_TREE_EACH(struct rf_member, member, saved != nullptr ? saved->members : nullptr) {
         if (member->ttl_s != 0 && rf_member_state_is_running(member->state) &&
             rf_etcd_member_is_ready(member) && is_missing(keys, member) &&
-            !keep(hold, &(struct rf_lease){.member = *member}, NULL, now_ns)) {
+            !keep(hold, &(struct rf_lease){.member = *member}, nullptr, now_ns)) {
             return false;
         }
     }
-    if (seal != NULL && (saved == NULL || saved->fencing_token != seal->token)) {
+    if (seal != nullptr && (saved == nullptr || saved->fencing_token != seal->token)) {
         hold->expected_count = seal->leases_count;
         hold->expected_wait_s = rf_freshness_wait_s(seal->ttl_s);
     }
@@ -239,8 +241,8 @@ void rf_etcd_hold_reset(struct rf_etcd_hold *hold, const struct rf_etcd_keys *ke
         hold->changed(hold, kept, false);
         free_kept(kept);
     }
-    rf_tree_release(hold->kept, NULL);
-    hold->kept = NULL;
+    rf_tree_release(hold->kept, nullptr);
+    hold->kept = nullptr;
     hold->leases_count = hold->unknown_count = hold->expected_count = 0;
     set_keys(hold, keys);
 }

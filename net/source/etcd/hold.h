@@ -91,5 +91,5 @@ enum rf_etcd_hold_state rf_etcd_hold_advance(struct rf_etcd_hold *hold, uint64_t
 static inline const struct rf_etcd_kept *rf_etcd_hold_find(const struct rf_etcd_hold *hold,
                                                            const char *id)
 {
-    return rf_tree_find(hold->kept, rf_slice_text(id), NULL);
+    return rf_tree_find(hold->kept, rf_slice_text(id), nullptr);
 }

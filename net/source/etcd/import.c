@@ -62,8 +62,8 @@ struct source {
 /* Returns NULL if out of memory. */
 static struct group *touch_group(struct source *source, const char *name)
 {
-    struct group *group = rf_map_get(&source->groups, sizeof(*group), name, NULL);
-    if (group != NULL) {
+    struct group *group = rf_map_get(&source->groups, sizeof(*group), name, nullptr);
+    if (group != nullptr) {
         rf_list_set(&source->changed, &group->in_changed, true);
     }
     return group;
@@ -72,7 +72,7 @@ static struct group *touch_group(struct source *source, const char *name)
 static int on_committed(void *context, const struct rf_etcd_group *group, int64_t revision)
 {
     (void)revision;
-    return touch_group(((struct prefix *)context)->source, group->name) != NULL ? 0 : -ENOMEM;
+    return touch_group(((struct prefix *)context)->source, group->name) != nullptr ? 0 : -ENOMEM;
 }
 
 static void on_skipped(void *context, struct rf_slice key, const char *reason)
@@ -97,12 +97,12 @@ static void clear_index(struct group *group)
 
 static void unindex(struct group *group, const struct rf_etcd_entry *entry)
 {
-    struct indexed_key *item = rf_map_find(&group->index, member_id_of(entry), NULL);
+    struct indexed_key *item = rf_map_find(&group->index, member_id_of(entry), nullptr);
     while (item->entry != entry) {
         item = rf_map_find_next(item);
     }
     rf_map_delete(&group->index, item);
-    group->members_count -= rf_map_find(&group->index, member_id_of(entry), NULL) == NULL;
+    group->members_count -= rf_map_find(&group->index, member_id_of(entry), nullptr) == nullptr;
     group->leases_count -= entry->lease != 0;
     group->grpc_count -= entry->value->service.is_grpc;
 }
@@ -113,18 +113,18 @@ static bool update_index(struct group *group, const struct rf_tree *before)
     struct rf_tree_diff diff = rf_tree_compare(before, group->keys.trees[RF_ETCD_MEMBER]);
     while (rf_tree_diff_next(&diff)) {
         const struct rf_etcd_entry *entry = diff.after;
-        if (diff.before != NULL) {
+        if (diff.before != nullptr) {
             unindex(group, diff.before);
         }
-        if (entry == NULL) {
+        if (entry == nullptr) {
             continue;
         }
-        group->members_count += rf_map_find(&group->index, member_id_of(entry), NULL) == NULL;
+        group->members_count += rf_map_find(&group->index, member_id_of(entry), nullptr) == nullptr;
         group->leases_count += entry->lease != 0;
         group->grpc_count += entry->value->service.is_grpc;
         struct indexed_key *item =
-            rf_map_add(&group->index, sizeof(*item), member_id_of(entry), NULL);
-        if (item == NULL) {
+            rf_map_add(&group->index, sizeof(*item), member_id_of(entry), nullptr);
+        if (item == nullptr) {
             clear_index(group);
             return false;
         }
@@ -136,11 +136,11 @@ static bool update_index(struct group *group, const struct rf_tree *before)
 /* Returns the newest key of a member, or NULL. */
 static const struct rf_etcd_entry *find_newest(const struct group *group, const char *id)
 {
-    const struct rf_etcd_entry *newest = NULL;
-    for (const struct indexed_key *item = rf_map_find(&group->index, id, NULL); item != NULL;
+    const struct rf_etcd_entry *newest = nullptr;
+    for (const struct indexed_key *item = rf_map_find(&group->index, id, nullptr); item != nullptr;
          item = rf_map_find_next(item)) {
         const struct rf_etcd_entry *entry = item->entry;
-        if (newest == NULL || entry->mod_revision > newest->mod_revision ||
+        if (newest == nullptr || entry->mod_revision > newest->mod_revision ||
             (entry->mod_revision == newest->mod_revision && strcmp(entry->id, newest->id) < 0)) {
             newest = entry;
         }
@@ -155,10 +155,10 @@ static const struct rf_etcd_keys *find_keys(const struct source *source, const c
 {
     static const struct rf_etcd_keys none;
     const struct rf_etcd_keys *first = &none;
-    const char *problem = NULL;
+    const char *problem = nullptr;
     for (size_t i = 0; i < source->options->imports_count; i++) {
         const struct rf_etcd_group *group = rf_etcd_store_group(source->prefixes[i].store, name);
-        const struct rf_tree *keys = group != NULL ? group->keys.trees[RF_ETCD_MEMBER] : NULL;
+        const struct rf_tree *keys = group != nullptr ? group->keys.trees[RF_ETCD_MEMBER] : nullptr;
         if (first == &none && rf_tree_count(keys) > 0) {
             first = &group->keys;
         } else if (rf_tree_count(keys) > 0) {
@@ -209,11 +209,11 @@ static bool put_kept(const struct source *source, const char *name,
 static void report_member(const struct group *group, const struct rf_etcd_entry *entry,
                           struct rf_group_builder *report)
 {
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return;
     }
     const struct rf_etcd_entry *newest = find_newest(group, member_id_of(entry));
-    if (newest != NULL) {
+    if (newest != nullptr) {
         rf_group_builder_put(report, &newest->value->lease.member);
     } else {
         rf_group_builder_remove(report, member_id_of(entry));
@@ -228,7 +228,7 @@ static bool put_changes(const struct source *source, const struct group *group,
                                                 .is_difference = group->is_reported,
                                                 .can_expire = group->leases_count > 0}};
     struct rf_tree_diff diff =
-        rf_tree_compare(group->is_reported ? before : NULL, group->keys.trees[RF_ETCD_MEMBER]);
+        rf_tree_compare(group->is_reported ? before : nullptr, group->keys.trees[RF_ETCD_MEMBER]);
     while (rf_tree_diff_next(&diff)) {
         report_member(group, diff.before, &report);
         report_member(group, diff.after, &report);
@@ -242,7 +242,7 @@ static void review_hold(struct source *source, struct group *group,
 {
     const uint64_t now_ns = rf_clock_ns();
     const bool is_short =
-        last != NULL && last->can_expire && group->members_count < rf_tree_count(last->members);
+        last != nullptr && last->can_expire && group->members_count < rf_tree_count(last->members);
     /* The first list counts too, because an outage may have ended just before the start. */
     const uint64_t away_ns = atomic_load(&source->is_settled) ? outage_ns(source, now_ns) : now_ns;
     if (is_short && rf_etcd_may_return(away_ns, now_ns) &&
@@ -262,7 +262,7 @@ static void check_protocols(const struct source *source, const struct group *gro
     rf_mirror_skip(source->mirror, "protocols", group->key.name,
                    is_mixed ? "only some instances have a gRPC endpoint, so the group mixes "
                               "protocols; choose one with the format kratos-http or kratos-grpc"
-                            : NULL);
+                            : nullptr);
 }
 
 /* Returns false if out of memory. */
@@ -275,7 +275,7 @@ static bool put_group(struct source *source, struct group *group)
         const struct rf_group_state *last = rf_mirror_find(source->mirror, group->key.name);
         review_hold(source, group, last);
         check_protocols(source, group);
-        const bool is_held = last != NULL && group->end_ns != 0;
+        const bool is_held = last != nullptr && group->end_ns != 0;
         is_put = is_held ? put_kept(source, group->key.name, last)
                          : put_changes(source, group, before.trees[RF_ETCD_MEMBER]);
         group->is_reported = is_put && !is_held;
@@ -316,7 +316,7 @@ static void report(struct source *source)
         }
     }
     struct group *group;
-    while ((group = RF_LIST_FIRST(&source->changed, struct group, in_changed)) != NULL) {
+    while ((group = RF_LIST_FIRST(&source->changed, struct group, in_changed)) != nullptr) {
         if (!put_group(source, group)) {
             return; /* the next turn of the loop tries again */
         }
@@ -348,7 +348,7 @@ static void *run(void *context)
         rf_etcd_client_run(source->client, &stop, 1, next_ns);
         report(source);
     }
-    return NULL;
+    return nullptr;
 }
 
 static int open_source(const struct rf_driver_config *config, struct rf_external *ret,
@@ -370,7 +370,7 @@ static int open_source(const struct rf_driver_config *config, struct rf_external
         const struct rf_etcd_import *import = &options->imports[i];
         prefix->source = source;
         prefix->store = RF_MUST(rf_etcd_store_new(
-            &(struct rf_etcd_store_config){import->prefix, STORE_SIZE_MAX, prefix, NULL,
+            &(struct rf_etcd_store_config){import->prefix, STORE_SIZE_MAX, prefix, nullptr,
                                            on_committed, on_skipped, options, import}));
         rf_etcd_follower_init(&prefix->follower, &(struct rf_etcd_follower_config){
                                                      source->client, prefix->store, source->mirror,

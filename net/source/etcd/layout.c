@@ -161,24 +161,24 @@ static const struct rf_field *const fields_of[RF_ETCD_KINDS_COUNT] = {
     [RF_ETCD_MEMBER] = (const struct rf_field[]){
         REASON(lease.member.reason),
         FIELD("since_ms", lease.member.since_ms, TIME),
-        {0}},
+        {}},
     [RF_ETCD_STANDBY] = (const struct rf_field[]){
         FIELD("sequence", standby.sequence, U64),
         FIELD("awaits_check", lease.awaits_check, FLAG),
         REASON(lease.member.reason),
         FIELD("since_ms", lease.member.since_ms, TIME),
-        {0}},
-    [RF_ETCD_DRAIN] = (const struct rf_field[]){MARK_FIELDS, {0}},
+        {}},
+    [RF_ETCD_DRAIN] = (const struct rf_field[]){MARK_FIELDS, {}},
     [RF_ETCD_WEIGHT] = (const struct rf_field[]){
         FIELD("weight", mark.weight, U32),
         MARK_FIELDS,
-        {0}},
+        {}},
     [RF_ETCD_PIN] = (const struct rf_field[]){
         FIELD("id", mark.id, TEXT),
         FIELD("key", mark.key, TEXT),
         MARK_FIELDS,
-        {0}},
-    [RF_ETCD_REBALANCING] = (const struct rf_field[]){MARK_FIELDS, {0}},
+        {}},
+    [RF_ETCD_REBALANCING] = (const struct rf_field[]){MARK_FIELDS, {}},
     [RF_ETCD_CHECK] = (const struct rf_field[]){
         FIELD("instance", verdict.instance, U64),
         FIELD("unhealthy", verdict.is_unhealthy, FLAG),
@@ -187,23 +187,23 @@ static const struct rf_field *const fields_of[RF_ETCD_KINDS_COUNT] = {
         FIELD("output", verdict.output, TEXT),
         REASON(verdict.reason),
         FIELD("since_ms", verdict.since_ms, TIME),
-        {0}},
-    [RF_ETCD_ENDED] = (const struct rf_field[]){FIELD("ttl", ended.ttl_s, U32), {0}},
+        {}},
+    [RF_ETCD_ENDED] = (const struct rf_field[]){FIELD("ttl", ended.ttl_s, U32), {}},
     [RF_ETCD_SEQUENCE] = (const struct rf_field[]){
         FIELD("instance", sequence.instance, U64),
         FIELD("sequence", sequence.number, U64),
-        {0}},
+        {}},
     [RF_ETCD_LOAD] = (const struct rf_field[]){
         FIELD("instance", load.instance, U64),
         FIELD("load", load.load, U64),
-        {0}},
-    [RF_ETCD_VOTES] = (const struct rf_field[]){FIELD("instance", votes.instance, U64), {0}},
-    [RF_ETCD_REGISTRY] = (const struct rf_field[]){{0}},
+        {}},
+    [RF_ETCD_VOTES] = (const struct rf_field[]){FIELD("instance", votes.instance, U64), {}},
+    [RF_ETCD_REGISTRY] = (const struct rf_field[]){{}},
     [RF_ETCD_SEAL] = (const struct rf_field[]){
         FIELD("token", seal.token, U64),
         FIELD("leases", seal.leases_count, U32),
         FIELD("ttl", seal.ttl_s, U32),
-        {0}},
+        {}},
 };
 /* clang-format on */
 
@@ -218,7 +218,7 @@ static const struct rf_field tombstone_fields[] = {
      .type = RF_FIELD_ENUM,
      .max = RF_MEMBER_REASONS_COUNT - 1,
      .names = rf_member_reason_names},
-    {0},
+    {},
 };
 
 /* Whether format_fields and parse_fields handle the field. The address, the metadata and the weight
@@ -234,7 +234,7 @@ static bool is_plain(const struct rf_field *field)
 
 static bool set_text(json_t *object, const char *name, const char *text)
 {
-    return text == NULL || json_object_set_new(object, name, json_string(text)) == 0;
+    return text == nullptr || json_object_set_new(object, name, json_string(text)) == 0;
 }
 
 static bool set_number(json_t *object, const char *name, uint64_t number)
@@ -265,7 +265,7 @@ static bool format_fields(json_t *object, const struct rf_field *table, unsigned
 static const char *text_of(const json_t *json)
 {
     const char *text = json_string_value(json);
-    return text != NULL && strlen(text) == json_string_length(json) ? text : NULL;
+    return text != nullptr && strlen(text) == json_string_length(json) ? text : nullptr;
 }
 
 static bool parse_number(const json_t *json, uint64_t max, uint64_t *ret_number)
@@ -287,35 +287,35 @@ static const char *parse_field(const json_t *json, const struct rf_field *field,
     if (field->type == RF_FIELD_TEXT) {
         rf_field_set_text(field, value, text);
         if (field->max != 0) { /* rf_lease_request_check knows its form */
-            return text != NULL ? NULL : "a string";
+            return text != nullptr ? nullptr : "a string";
         }
-        return text != NULL && strlen(text) <= RF_NAME_SIZE_MAX && is_name(text, strlen(text))
-                   ? NULL
+        return text != nullptr && strlen(text) <= RF_NAME_SIZE_MAX && is_name(text, strlen(text))
+                   ? nullptr
                    : "1..255 printable bytes";
     }
     if (field->type == RF_FIELD_ENUM) {
         (void)rf_field_set_named(field, value, rf_slice_text(text));
-        return text != NULL ? NULL : "a string";
+        return text != nullptr ? nullptr : "a string";
     }
     if (field->type == RF_FIELD_FLAG) {
         rf_field_set_number(field, value, json_is_true(json));
-        return json_is_boolean(json) ? NULL : "true or false";
+        return json_is_boolean(json) ? nullptr : "true or false";
     }
     const bool is_narrow = field->type == RF_FIELD_U32;
     if (!parse_number(json, is_narrow ? UINT32_MAX : RF_LEASE_INSTANCE_MAX, &number)) {
         return is_narrow ? "an integer below 2^32" : "an integer below 2^53";
     }
     rf_field_set_number(field, value, number);
-    return NULL;
+    return nullptr;
 }
 
 static int parse_fields(const json_t *object, const struct rf_field *table, unsigned uses,
                         void *value, struct rf_error *err)
 {
     RF_FIELD_EACH(field, table, uses) {
-        const json_t *json = is_plain(field) ? json_object_get(object, field->name) : NULL;
-        const char *expected = json != NULL ? parse_field(json, field, value) : NULL;
-        if (expected != NULL) {
+        const json_t *json = is_plain(field) ? json_object_get(object, field->name) : nullptr;
+        const char *expected = json != nullptr ? parse_field(json, field, value) : nullptr;
+        if (expected != nullptr) {
             return rf_error_set(err, -EINVAL, "field %s: expected %s", field->name, expected);
         }
     }
@@ -340,15 +340,16 @@ static json_t *format_member(const struct rf_member *member, json_t *ours)
     json_t *root =
         is_complete && json_object_set(metadata, OURS, ours) == 0
             ? json_pack("{s:i,s:s,s:O}", "Op", 0, "Addr", member->addr, "Metadata", metadata)
-            : NULL;
+            : nullptr;
     json_decref(metadata);
     return root;
 }
 
 json_t *rf_etcd_json_get(json_t *object, const char *name)
 {
-    json_t *found = NULL;
-    for (void *at = json_object_iter(object); at != NULL; at = json_object_iter_next(object, at)) {
+    json_t *found = nullptr;
+    for (void *at = json_object_iter(object); at != nullptr;
+         at = json_object_iter_next(object, at)) {
         found =
             strcasecmp(json_object_iter_key(at), name) == 0 ? json_object_iter_value(at) : found;
     }
@@ -363,7 +364,7 @@ static const char *parse_meta(json_t *metadata, char buffer[RF_META_TEXT_SIZE])
     char numbers[RF_META_PAIRS_MAX][32];
     size_t count = 0;
     size_t size = 0;
-    for (void *at = json_object_iter(metadata); at != NULL && count < RF_META_PAIRS_MAX;
+    for (void *at = json_object_iter(metadata); at != nullptr && count < RF_META_PAIRS_MAX;
          at = json_object_iter_next(metadata, at)) {
         const char *key = json_object_iter_key(at);
         const json_t *json = json_object_iter_value(at);
@@ -377,14 +378,14 @@ static const char *parse_meta(json_t *metadata, char buffer[RF_META_TEXT_SIZE])
             text = numbers[count];
         }
         const struct rf_meta_pair pair = {rf_slice_text(key), rf_slice_text(text)};
-        if (text != NULL && size + pair.key.size + pair.value.size <= RF_META_BYTES_MAX &&
-            rf_meta_pair_check(pair, NULL) == 0) {
+        if (text != nullptr && size + pair.key.size + pair.value.size <= RF_META_BYTES_MAX &&
+            rf_meta_pair_check(pair, nullptr) == 0) {
             size += pair.key.size + pair.value.size;
             pairs[count++] = pair;
         }
     }
-    const char *meta = NULL;
-    return rf_meta_build(pairs, count, buffer, &meta, NULL) == 0 ? meta : NULL;
+    const char *meta = nullptr;
+    return rf_meta_build(pairs, count, buffer, &meta, nullptr) == 0 ? meta : nullptr;
 }
 
 static int parse_member(const char *addr, json_t *metadata, enum rf_etcd_kind kind,
@@ -394,7 +395,7 @@ static int parse_member(const char *addr, json_t *metadata, enum rf_etcd_kind ki
     struct rf_member *member = &value->lease.member;
     const json_t *ours = json_object_get(metadata, OURS);
     member->addr = addr;
-    if (member->addr == NULL) {
+    if (member->addr == nullptr) {
         return rf_error_set(err, -EINVAL, "expected a value such as {\"Addr\":\"10.0.0.5:8081\"}");
     }
     if (parse_fields(ours, rf_lease_fields, RF_FIELD_STORED, value, err) < 0 ||
@@ -403,13 +404,13 @@ static int parse_member(const char *addr, json_t *metadata, enum rf_etcd_kind ki
     }
     const json_t *weight = json_object_get(ours, "weight");
     uint64_t number = RF_REPLICAS_DEFAULT;
-    if (weight != NULL && !parse_number(weight, RF_REPLICAS_MAX, &number)) {
+    if (weight != nullptr && !parse_number(weight, RF_REPLICAS_MAX, &number)) {
         return rf_error_set(err, -EINVAL, "field weight: expected 0..%d", RF_REPLICAS_MAX);
     }
-    if (value->lease.check != NULL && member->instance == 0) {
+    if (value->lease.check != nullptr && member->instance == 0) {
         return rf_error_set(err, -EINVAL, "field check: register through a registry to get checks");
     }
-    member->has_weight = weight != NULL;
+    member->has_weight = weight != nullptr;
     member->weight = (uint32_t)number;
     member->meta = parse_meta(metadata, meta);
 
@@ -436,7 +437,7 @@ static int parse_seal(const json_t *root, struct rf_etcd_seal *seal, struct rf_e
     static const char digits[] = "0123456789abcdef";
     const char *digest = text_of(json_object_get(root, "digest"));
     const char *placement = text_of(json_object_get(root, "placement"));
-    if (seal->token == 0 || placement == NULL || digest == NULL ||
+    if (seal->token == 0 || placement == nullptr || digest == nullptr ||
         strlen(digest) != DIGEST_TEXT_SIZE - 1 || digest[strspn(digest, digits)] != '\0') {
         return rf_error_set(err, -EINVAL, "not a seal; only registries may write this key");
     }
@@ -520,12 +521,12 @@ static int parse_tombstones(const json_t *object, struct rf_etcd_ended *ended, u
 const struct rf_etcd_tombstone *rf_etcd_tombstone_find(const struct rf_etcd_ended *ended,
                                                        uint64_t instance)
 {
-    for (size_t i = 0; ended != NULL && i < ended->count; i++) {
+    for (size_t i = 0; ended != nullptr && i < ended->count; i++) {
         if (ended->tombstones[i].instance == instance) {
             return &ended->tombstones[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- values ---- */
@@ -553,12 +554,12 @@ static bool format_ours(json_t *ours, enum rf_etcd_kind kind, const union rf_etc
 char *rf_etcd_value_format(enum rf_etcd_kind kind, const union rf_etcd_value *value)
 {
     json_t *ours = json_object();
-    json_t *root = NULL;
-    if (ours != NULL && format_ours(ours, kind, value)) {
+    json_t *root = nullptr;
+    if (ours != nullptr && format_ours(ours, kind, value)) {
         root = rf_etcd_kind_is_lease(kind) ? format_member(&value->lease.member, ours)
                                            : json_incref(ours);
     }
-    char *text = root != NULL ? json_dumps(root, JSON_COMPACT) : NULL;
+    char *text = root != nullptr ? json_dumps(root, JSON_COMPACT) : nullptr;
     json_decref(root);
     json_decref(ours);
     return text;
@@ -579,8 +580,8 @@ static union rf_etcd_value *copy_value(enum rf_etcd_kind kind, const union rf_et
         *ret_size += rf_fields_size(tombstone_fields, &items->tombstones[i]);
     }
     union rf_etcd_value *copy = malloc(*ret_size);
-    if (copy == NULL) {
-        return NULL;
+    if (copy == nullptr) {
+        return nullptr;
     }
     *copy = *value;
     char *at = (char *)(copy + 1) + items_size;
@@ -608,11 +609,11 @@ int rf_etcd_member_new(struct rf_slice addr, json_t *metadata, union rf_etcd_val
     memset(&value, 0, sizeof(value)); /* an initializer would clear only the first member */
     char meta[RF_META_TEXT_SIZE];
     if (!is_name(text, addr.size) ||
-        parse_member(text, metadata, RF_ETCD_MEMBER, &value, meta, NULL) < 0) {
+        parse_member(text, metadata, RF_ETCD_MEMBER, &value, meta, nullptr) < 0) {
         return -EINVAL;
     }
-    *ret_value = copy_value(RF_ETCD_MEMBER, &value, NULL, ret_size);
-    return *ret_value != NULL ? 0 : -ENOMEM;
+    *ret_value = copy_value(RF_ETCD_MEMBER, &value, nullptr, ret_size);
+    return *ret_value != nullptr ? 0 : -ENOMEM;
 }
 
 int rf_etcd_json_load(struct rf_slice text, json_t **ret_root, struct rf_error *err)
@@ -620,8 +621,8 @@ int rf_etcd_json_load(struct rf_slice text, json_t **ret_root, struct rf_error *
     errno = 0;
     /* Without JSON_DECODE_INT_AS_REAL, an integer beyond 64 bits in any field would be an error. */
     *ret_root = json_loadb(text.size > 0 ? (const char *)text.data : "", text.size,
-                           JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, NULL);
-    if (*ret_root == NULL && errno == ENOMEM) {
+                           JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, nullptr);
+    if (*ret_root == nullptr && errno == ENOMEM) {
         return rf_error_set(err, -ENOMEM, "out of memory");
     }
     return json_is_object(*ret_root) ? 0
@@ -648,7 +649,7 @@ static int parse_other(const json_t *root, enum rf_etcd_kind kind, union rf_etcd
         }
         return 0;
     case RF_ETCD_PIN:
-        return value->mark.id != NULL ? 0 : rf_error_set(err, -EINVAL, "field id is missing");
+        return value->mark.id != nullptr ? 0 : rf_error_set(err, -EINVAL, "field id is missing");
     default:
         return 0;
     }
@@ -661,11 +662,11 @@ int rf_etcd_value_parse(enum rf_etcd_kind kind, struct rf_slice text,
         return rf_error_set(err, -EINVAL, "the value has %zu bytes, allowed %d", text.size,
                             RF_ETCD_VALUE_SIZE_MAX);
     }
-    json_t *root = NULL;
+    json_t *root = nullptr;
     union rf_etcd_value value;
     memset(&value, 0, sizeof(value)); /* an initializer would clear only the first member */
     char meta[RF_META_TEXT_SIZE];
-    union items items = {0};
+    union items items = {};
     int code = rf_etcd_json_load(text, &root, err);
     if (code < 0) {
         goto done;
@@ -681,7 +682,7 @@ int rf_etcd_value_parse(enum rf_etcd_kind kind, struct rf_slice text,
         goto done;
     }
     *ret_value = copy_value(kind, &value, &items, ret_size);
-    if (*ret_value == NULL) {
+    if (*ret_value == nullptr) {
         code = rf_error_set(err, -ENOMEM, "out of memory");
     }
 done:

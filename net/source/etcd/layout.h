@@ -169,7 +169,7 @@ const struct rf_etcd_tombstone *rf_etcd_tombstone_find(const struct rf_etcd_ende
 static inline const char *rf_etcd_last_segment(const char *path)
 {
     const char *slash = strrchr(path, '/');
-    return slash != NULL ? slash + 1 : path;
+    return slash != nullptr ? slash + 1 : path;
 }
 
 /* Formats a key in `buffer`, and returns it as a slice. `id` is ignored for RF_ETCD_SEAL. */

@@ -31,7 +31,7 @@ static int parse_url(char *url, char **ret_endpoint, struct rf_error *err)
     }
     struct rf_host_port host_port;
     if (strncmp(url, scheme, strlen(scheme)) != 0 ||
-        rf_host_port_parse(url + strlen(scheme), PORT_DEFAULT, &host_port, NULL) < 0 ||
+        rf_host_port_parse(url + strlen(scheme), PORT_DEFAULT, &host_port, nullptr) < 0 ||
         !(rf_host_is_ip(host_port.host) || rf_host_is_name(host_port.host))) {
         return rf_error_set(err, -EINVAL, "%s: expected http://HOST:PORT or https://HOST:PORT",
                             RF_QUOTED(url));
@@ -47,7 +47,7 @@ static int parse_url(char *url, char **ret_endpoint, struct rf_error *err)
 static int parse_urls(struct rf_etcd_options *options, struct rf_error *err)
 {
     /* The error message omits the URL, because the URL may contain a password. */
-    if (strchr(options->urls, '@') != NULL) {
+    if (strchr(options->urls, '@') != nullptr) {
         return rf_error_set(err, -EINVAL,
                             "a URL has credentials; use -etcd-user and -etcd-password-file");
     }
@@ -93,14 +93,15 @@ static bool is_ours(const struct rf_etcd_options *options, struct rf_slice key)
 const struct rf_etcd_import *rf_etcd_options_find_import(const struct rf_etcd_options *options,
                                                          struct rf_slice key)
 {
-    const struct rf_etcd_import *found = NULL;
+    const struct rf_etcd_import *found = nullptr;
     for (size_t i = 0; i < options->imports_count; i++) {
         const char *prefix = options->imports[i].prefix;
-        if (starts_with(key, prefix) && (found == NULL || strlen(prefix) > strlen(found->prefix))) {
+        if (starts_with(key, prefix) &&
+            (found == nullptr || strlen(prefix) > strlen(found->prefix))) {
             found = &options->imports[i];
         }
     }
-    return is_ours(options, key) ? NULL : found;
+    return is_ours(options, key) ? nullptr : found;
 }
 
 static int add_import(struct rf_etcd_options *options, const char *text, struct rf_error *err)
@@ -142,22 +143,22 @@ static int check_combination(const struct rf_etcd_options *options, struct rf_er
         const char *name, *value, *needs;
         bool is_met;
     } rules[] = {
-        {"import", options->imports_text, "-etcd", options->urls != NULL},
+        {"import", options->imports_text, "-etcd", options->urls != nullptr},
         /* Either default would silently move the leases of some clusters to the other store. */
         {"import", options->imports_text,
          "-lease-store: write -lease-store etcd if this cluster already runs with -etcd, and "
          "otherwise -lease-store embedded",
-         options->lease_store != NULL},
+         options->lease_store != nullptr},
         {"ca-file", options->ca_file, "-etcd with https URLs", has_tls},
         {"cert-file", options->cert_file, "-etcd with https URLs", has_tls},
-        {"cert-file", options->cert_file, "-etcd-key-file", options->key_file != NULL},
-        {"key-file", options->key_file, "-etcd-cert-file", options->cert_file != NULL},
-        {"user", options->user, "-etcd", options->urls != NULL},
-        {"user", options->user, "-etcd-password-file", options->password_file != NULL},
-        {"password-file", options->password_file, "-etcd-user", options->user != NULL},
+        {"cert-file", options->cert_file, "-etcd-key-file", options->key_file != nullptr},
+        {"key-file", options->key_file, "-etcd-cert-file", options->cert_file != nullptr},
+        {"user", options->user, "-etcd", options->urls != nullptr},
+        {"user", options->user, "-etcd-password-file", options->password_file != nullptr},
+        {"password-file", options->password_file, "-etcd-user", options->user != nullptr},
     };
     for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
-        if (rules[i].value != NULL && !rules[i].is_met) {
+        if (rules[i].value != nullptr && !rules[i].is_met) {
             return rf_error_set(err, -EINVAL, "option -etcd-%s needs %s", rules[i].name,
                                 rules[i].needs);
         }
@@ -170,16 +171,17 @@ static bool is_on_loopback(const char *endpoint)
 {
     struct rf_host_port host_port;
     struct rf_address address;
-    return rf_host_port_parse(endpoint + strlen("http://"), PORT_DEFAULT, &host_port, NULL) == 0 &&
+    return rf_host_port_parse(endpoint + strlen("http://"), PORT_DEFAULT, &host_port, nullptr) ==
+               0 &&
            (strcmp(host_port.host, "localhost") == 0 ||
             (rf_host_is_ip(host_port.host) &&
-             rf_host_port_resolve(&host_port, &address, 1, NULL) == 1 &&
+             rf_host_port_resolve(&host_port, &address, 1, nullptr) == 1 &&
              rf_address_is_loopback(&address)));
 }
 
 static int check_password_is_protected(const struct rf_etcd_options *options, struct rf_error *err)
 {
-    if (options->password_file == NULL || options->allows_plaintext_password) {
+    if (options->password_file == nullptr || options->allows_plaintext_password) {
         return 0;
     }
     for (size_t i = 0; i < options->endpoints_count; i++) {
@@ -196,18 +198,18 @@ static int check_password_is_protected(const struct rf_etcd_options *options, st
 
 static int choose_store(struct rf_etcd_options *options, struct rf_error *err)
 {
-    if (options->lease_store == NULL) {
-        options->is_store = options->urls != NULL;
+    if (options->lease_store == nullptr) {
+        options->is_store = options->urls != nullptr;
         return 0;
     }
     options->is_store = strcmp(options->lease_store, "etcd") == 0;
-    if (options->is_store && options->urls == NULL) {
+    if (options->is_store && options->urls == nullptr) {
         return rf_error_set(err, -EINVAL, "option -lease-store etcd needs -etcd with etcd's URLs");
     }
-    if (options->is_store || options->urls == NULL) {
+    if (options->is_store || options->urls == nullptr) {
         return 0;
     }
-    if (options->imports_text == NULL) {
+    if (options->imports_text == nullptr) {
         return rf_error_set(err, -EINVAL,
                             "option -lease-store embedded: -etcd is then used only for imports; "
                             "add -etcd-import, or remove -etcd");
@@ -223,7 +225,7 @@ static int choose_store(struct rf_etcd_options *options, struct rf_error *err)
 
 int rf_etcd_options_parse(struct rf_etcd_options *options, struct rf_error *err)
 {
-    int code = options->urls != NULL ? parse_urls(options, err) : 0;
+    int code = options->urls != nullptr ? parse_urls(options, err) : 0;
     if (code < 0) {
         return rf_error_prefix(err, -EINVAL, "option -etcd");
     }
@@ -235,7 +237,7 @@ int rf_etcd_options_parse(struct rf_etcd_options *options, struct rf_error *err)
     if (code < 0) {
         return code;
     }
-    code = options->imports_text != NULL ? parse_imports(options, err) : 0;
+    code = options->imports_text != nullptr ? parse_imports(options, err) : 0;
     if (code < 0) {
         return code;
     }
@@ -250,9 +252,9 @@ int rf_etcd_options_check_files(const struct rf_etcd_options *options, struct rf
                                     {"key", options->key_file},
                                     {"password", options->password_file}};
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
-        struct rf_slice contents = {0};
+        struct rf_slice contents = {};
         const char *path = files[i][1];
-        const int code = path == NULL ? 0
+        const int code = path == nullptr ? 0
                          : path == options->password_file
                              ? rf_text_file_read(path, FILE_SIZE_MAX, &contents, err)
                              : rf_pem_file_read(path, &contents, err);

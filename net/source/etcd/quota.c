@@ -17,7 +17,7 @@ static void on_probed(void *context, const void *response, const struct rf_error
     struct rf_etcd_quota *quota = context;
     quota->probe_ns = rf_clock_ns() + PROBE_INTERVAL_MS * RF_MS;
     /* A user that may not write would otherwise report a full database forever. */
-    if (failure == NULL || failure->code == RF_EDENIED) {
+    if (failure == nullptr || failure->code == RF_EDENIED) {
         quota->cleared_count = quota->probed_count;
     }
 }

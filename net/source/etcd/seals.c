@@ -122,7 +122,7 @@ static void clear_candidates(struct group *group)
         rf_etcd_keys_release(&group->candidates[i].keys);
     }
     free(group->candidates);
-    group->candidates = NULL;
+    group->candidates = nullptr;
     group->candidates_count = group->candidates_capacity = 0;
 }
 
@@ -141,7 +141,7 @@ static void add_candidate(struct group *group, bool is_proposed)
         count--;
     } else if (count < CANDIDATES_MAX &&
                RF_GROW(group->candidates, count, group->candidates_capacity)) {
-        group->candidates[group->candidates_count++] = (struct version){0};
+        group->candidates[group->candidates_count++] = (struct version){};
     } else {
         return;
     }
@@ -152,7 +152,7 @@ static void add_candidate(struct group *group, bool is_proposed)
 static const struct rf_etcd_seal *seal_of(const struct group *group)
 {
     const struct rf_etcd_entry *entry = rf_etcd_keys_find(&group->latest.keys, RF_ETCD_SEAL, "");
-    return rf_etcd_entry_is_valid(entry) ? &entry->value->seal : NULL;
+    return rf_etcd_entry_is_valid(entry) ? &entry->value->seal : nullptr;
 }
 
 /* Returns false if the seal is NULL, if its fencing token is below the highest one published, or if
@@ -160,8 +160,8 @@ static const struct rf_etcd_seal *seal_of(const struct group *group)
  * occur after etcd is restored from a backup. */
 static bool is_acceptable(const struct group *group, const struct rf_etcd_seal *seal)
 {
-    if (seal == NULL || seal->token != group->highest_token) {
-        return seal != NULL && seal->token > group->highest_token;
+    if (seal == nullptr || seal->token != group->highest_token) {
+        return seal != nullptr && seal->token > group->highest_token;
     }
     return !group->is_highest_known ||
            (seal->digest == group->highest_digest &&
@@ -189,11 +189,11 @@ static void follow_seal(struct group *group, bool is_new)
         return;
     }
     const struct version *sealed =
-        seal->digest == group->latest.keys.digest ? &group->latest : NULL;
-    for (size_t i = is_new ? group->candidates_count : 0; sealed == NULL && i-- > 0;) {
-        sealed = seal->digest == group->candidates[i].keys.digest ? &group->candidates[i] : NULL;
+        seal->digest == group->latest.keys.digest ? &group->latest : nullptr;
+    for (size_t i = is_new ? group->candidates_count : 0; sealed == nullptr && i-- > 0;) {
+        sealed = seal->digest == group->candidates[i].keys.digest ? &group->candidates[i] : nullptr;
     }
-    if (sealed != NULL) {
+    if (sealed != nullptr) {
         choose(group, sealed, seal->token, seal->placement);
         group->highest_token = seal->token;
         group->highest_digest = seal->digest;
@@ -219,7 +219,7 @@ static struct rf_placement_spec next_placement(const struct rf_etcd_seals *seals
                                                const struct group *group)
 {
     const struct rf_etcd_seal *seal = seal_of(group);
-    if (seal != NULL && seal->digest != 0) {
+    if (seal != nullptr && seal->digest != 0) {
         return seal->placement;
     }
     return group->chosen.keys.digest != 0 ? group->placement : seals->config.placement;
@@ -229,12 +229,12 @@ static struct rf_placement_spec next_placement(const struct rf_etcd_seals *seals
 
 static struct group *find_group(const struct rf_etcd_seals *seals, const char *name)
 {
-    return (struct group *)rf_tree_find(seals->groups, rf_slice_text(name), NULL);
+    return (struct group *)rf_tree_find(seals->groups, rf_slice_text(name), nullptr);
 }
 
 static void note_change(struct group *group, const char *id)
 {
-    if (rf_map_get(&group->changed, sizeof(struct rf_map_key), id, NULL) == NULL) {
+    if (rf_map_get(&group->changed, sizeof(struct rf_map_key), id, nullptr) == nullptr) {
         group->is_changed_complete = false;
     }
 }
@@ -244,17 +244,17 @@ static void on_kept(struct rf_etcd_hold *hold, const struct rf_etcd_kept *kept, 
 static struct group *add_group(struct rf_etcd_seals *seals, const char *name)
 {
     struct group *group = calloc(1, sizeof(*group) + rf_text_size(name));
-    if (group == NULL) {
-        return NULL;
+    if (group == nullptr) {
+        return nullptr;
     }
     group->name = strcpy(group->text, name);
     group->seals = seals;
     group->hold =
         (struct rf_etcd_hold){.group = group->name, .changed = on_kept, .gaps = &seals->gaps};
     group->highest_token = seals->config.highest_token(seals->config.context, name);
-    if (rf_tree_put(&seals->groups, NULL, group, 1) < 0) {
+    if (rf_tree_put(&seals->groups, nullptr, group, 1) < 0) {
         free(group);
-        return NULL;
+        return nullptr;
     }
     return group;
 }
@@ -267,11 +267,11 @@ static void free_departed(struct departed *departed)
 
 static void free_group(struct group *group)
 {
-    rf_etcd_hold_reset(&group->hold, &(struct rf_etcd_keys){0});
+    rf_etcd_hold_reset(&group->hold, &(struct rf_etcd_keys){});
     RF_TREE_EACH(struct departed, departed, group->departed) {
         free_departed((struct departed *)departed);
     }
-    rf_tree_release(group->departed, NULL);
+    rf_tree_release(group->departed, nullptr);
     clear_candidates(group);
     rf_etcd_keys_release(&group->latest.keys);
     rf_etcd_keys_release(&group->chosen.keys);
@@ -291,7 +291,7 @@ static bool is_blank(const struct rf_etcd_keys *keys)
 struct rf_etcd_seals *rf_etcd_seals_new(const struct rf_etcd_seals_config *config)
 {
     struct rf_etcd_seals *seals = calloc(1, sizeof(*seals));
-    if (seals != NULL) {
+    if (seals != nullptr) {
         seals->config = *config;
     }
     return seals;
@@ -299,12 +299,12 @@ struct rf_etcd_seals *rf_etcd_seals_new(const struct rf_etcd_seals_config *confi
 
 void rf_etcd_seals_free(struct rf_etcd_seals *seals)
 {
-    if (seals != NULL) {
-        seals->config.kept = NULL;
+    if (seals != nullptr) {
+        seals->config.kept = nullptr;
         RF_TREE_EACH(struct group, group, seals->groups) {
             free_group((struct group *)group);
         }
-        rf_tree_release(seals->groups, NULL);
+        rf_tree_release(seals->groups, nullptr);
         free(seals);
     }
 }
@@ -312,7 +312,7 @@ void rf_etcd_seals_free(struct rf_etcd_seals *seals)
 int rf_etcd_seals_add_saved(struct rf_etcd_seals *seals, const char *name)
 {
     struct group *group = add_group(seals, name);
-    if (group == NULL) {
+    if (group == nullptr) {
         return -ENOMEM;
     }
     group->is_listed = true;
@@ -341,7 +341,7 @@ static bool take_reason(struct departed *departed, const struct rf_etcd_entry *e
     const struct rf_etcd_tombstone *tombstone = rf_etcd_tombstone_find(
         rf_etcd_ended_of(ended), departed->entry->value->lease.member.instance);
     const enum rf_member_reason before = departed->reason;
-    if (tombstone != NULL) {
+    if (tombstone != nullptr) {
         const enum rf_member_reason reason = tombstone->reason;
         departed->is_revoked = reason == RF_REASON_EXPIRED;
         departed->reason =
@@ -357,11 +357,12 @@ static void revise_departed(struct group *group, const struct rf_etcd_keys *next
 {
     struct rf_tree_diff diff =
         rf_tree_compare(group->latest.keys.trees[RF_ETCD_ENDED], next->trees[RF_ETCD_ENDED]);
-    while (group->departed != NULL && rf_tree_diff_next(&diff)) {
+    while (group->departed != nullptr && rf_tree_diff_next(&diff)) {
         const struct rf_etcd_entry *ended = diff.after;
         const void *departed =
-            ended != NULL ? rf_tree_find(group->departed, rf_slice_text(ended->id), NULL) : NULL;
-        if (departed != NULL && take_reason((struct departed *)departed, ended)) {
+            ended != nullptr ? rf_tree_find(group->departed, rf_slice_text(ended->id), nullptr)
+                             : nullptr;
+        if (departed != nullptr && take_reason((struct departed *)departed, ended)) {
             note_change(group, ended->id);
             group->is_due = true;
         }
@@ -372,18 +373,18 @@ int rf_etcd_seals_update(struct rf_etcd_seals *seals, const struct rf_etcd_group
                          int64_t revision)
 {
     struct group *group = find_group(seals, update->name);
-    if (group == NULL && is_blank(&update->keys)) {
+    if (group == nullptr && is_blank(&update->keys)) {
         return 0;
     }
-    group = group != NULL ? group : add_group(seals, update->name);
-    if (group == NULL) {
+    group = group != nullptr ? group : add_group(seals, update->name);
+    if (group == nullptr) {
         return -ENOMEM;
     }
     seals->highest_revision = MAX(seals->highest_revision, revision);
     revise_departed(group, &update->keys);
     set_version(&group->latest, &update->keys, revision);
     const struct rf_etcd_entry *seal = rf_etcd_keys_find(&update->keys, RF_ETCD_SEAL, "");
-    const int64_t seal_revision = seal != NULL ? seal->mod_revision : 0;
+    const int64_t seal_revision = seal != nullptr ? seal->mod_revision : 0;
     const bool is_new = seal_revision != group->seal_revision;
     follow_seal(group, is_new);
     if (is_new) {
@@ -404,8 +405,8 @@ int rf_etcd_seals_update(struct rf_etcd_seals *seals, const struct rf_etcd_group
 
 static void forget_departed(struct rf_etcd_seals *seals, struct group *group, const char *id)
 {
-    const struct departed *departed = rf_tree_find(group->departed, rf_slice_text(id), NULL);
-    if (departed != NULL && rf_tree_remove(&group->departed, NULL, id) == 0) {
+    const struct departed *departed = rf_tree_find(group->departed, rf_slice_text(id), nullptr);
+    if (departed != nullptr && rf_tree_remove(&group->departed, nullptr, id) == 0) {
         free_departed((struct departed *)departed);
         seals->departed_count--;
     }
@@ -415,8 +416,8 @@ static void add_departed(struct rf_etcd_seals *seals, struct group *group,
                          const struct rf_etcd_entry *member, struct rf_etcd_time now)
 {
     struct departed *departed =
-        seals->departed_count < DEPARTED_MAX ? malloc(sizeof(*departed)) : NULL;
-    if (departed == NULL) {
+        seals->departed_count < DEPARTED_MAX ? malloc(sizeof(*departed)) : nullptr;
+    if (departed == nullptr) {
         return;
     }
     *departed =
@@ -424,7 +425,7 @@ static void add_departed(struct rf_etcd_seals *seals, struct group *group,
     departed->reason =
         member->value->lease.member.instance != 0 ? RF_REASON_EXPIRED : RF_REASON_STOPPED;
     (void)take_reason(departed, rf_etcd_keys_find(&group->latest.keys, RF_ETCD_ENDED, member->id));
-    if (rf_tree_put(&group->departed, NULL, departed, 1) < 0) {
+    if (rf_tree_put(&group->departed, nullptr, departed, 1) < 0) {
         free_departed(departed);
         return;
     }
@@ -437,10 +438,10 @@ static void on_kept(struct rf_etcd_hold *hold, const struct rf_etcd_kept *kept, 
     struct group *group = RF_CONTAINER(hold, struct group, hold);
     struct rf_etcd_seals *seals = group->seals;
     note_change(group, kept->lease.member.id);
-    if (kept->entry == NULL) {
+    if (kept->entry == nullptr) {
         return;
     }
-    if (seals->config.kept != NULL) {
+    if (seals->config.kept != nullptr) {
         seals->config.kept(seals->config.context, kept->entry, is_kept);
     }
     if (!is_kept && !rf_etcd_entry_is_valid(
@@ -456,7 +457,7 @@ static void follow_departures(struct rf_etcd_seals *seals, struct group *group,
     struct rf_tree_diff diff =
         rf_tree_compare(group->published.trees[RF_ETCD_MEMBER], keys->trees[RF_ETCD_MEMBER]);
     while (rf_tree_diff_next(&diff)) {
-        const struct rf_etcd_entry *member = diff.before != NULL ? diff.before : diff.after;
+        const struct rf_etcd_entry *member = diff.before != nullptr ? diff.before : diff.after;
         if (rf_etcd_entry_is_valid(diff.before) || rf_etcd_entry_is_valid(diff.after)) {
             forget_departed(seals, group, member->id);
         }
@@ -468,7 +469,7 @@ static void follow_departures(struct rf_etcd_seals *seals, struct group *group,
 
 static void sweep_departed(struct rf_etcd_seals *seals, uint64_t now_ns)
 {
-    RF_TREE_EACH(struct group, item, seals->departed_count > 0 ? seals->groups : NULL) {
+    RF_TREE_EACH(struct group, item, seals->departed_count > 0 ? seals->groups : nullptr) {
         struct group *group = (struct group *)item;
         for (size_t i = rf_tree_count(group->departed); i-- > 0;) {
             const struct departed *departed = rf_tree_at(group->departed, i);
@@ -490,7 +491,7 @@ static void describe_departed(const struct departed *departed, struct rf_member 
     member->reason = departed->reason;
     member->is_unhealthy = false;
     member->failure = RF_FAILURE_ERROR;
-    member->output = departed->is_revoked ? RF_LEASE_REVOKED_TEXT : NULL;
+    member->output = departed->is_revoked ? RF_LEASE_REVOKED_TEXT : nullptr;
     member->since_ms = departed->since.unix_ms;
 }
 
@@ -501,22 +502,22 @@ static void report_member(const struct group *group, const char *id, const char 
 {
     const struct rf_etcd_kept *kept = rf_etcd_hold_find(&group->hold, id);
     const struct rf_etcd_entry *entry = rf_etcd_keys_find(&group->published, RF_ETCD_MEMBER, id);
-    const struct departed *departed = rf_tree_find(group->departed, rf_slice_text(id), NULL);
+    const struct departed *departed = rf_tree_find(group->departed, rf_slice_text(id), nullptr);
     struct rf_member member;
-    if (kept != NULL) {
+    if (kept != nullptr) {
         member = kept->lease.member;
         member.is_kept = true;
     } else if (rf_etcd_entry_is_valid(entry)) {
         member = rf_etcd_member_of(&group->published, entry);
         member.is_kept = group->is_stale;
-    } else if (departed != NULL) {
+    } else if (departed != nullptr) {
         member = departed->entry->value->lease.member;
         describe_departed(departed, &member);
     } else {
         rf_group_builder_remove(report, id);
         return;
     }
-    member.placement = member.placement != NULL ? member.placement : placement;
+    member.placement = member.placement != nullptr ? member.placement : placement;
     rf_group_builder_put(report, &member);
 }
 
@@ -540,10 +541,10 @@ static void report_marks(const struct rf_etcd_keys *before, const struct rf_etcd
 {
     for (int kind = RF_ETCD_DRAIN; kind < RF_ETCD_DRAIN + RF_MARK_KINDS_COUNT; kind++) {
         struct rf_tree_diff diff =
-            rf_tree_compare(before != NULL ? before->trees[kind] : NULL, after->trees[kind]);
+            rf_tree_compare(before != nullptr ? before->trees[kind] : nullptr, after->trees[kind]);
         while (rf_tree_diff_next(&diff)) {
-            struct rf_mark mark = rf_etcd_mark_of(diff.after != NULL ? diff.after : diff.before);
-            mark.is_lifted |= diff.after == NULL;
+            struct rf_mark mark = rf_etcd_mark_of(diff.after != nullptr ? diff.after : diff.before);
+            mark.is_lifted |= diff.after == nullptr;
             rf_group_builder_mark(report, &mark);
         }
     }
@@ -554,7 +555,7 @@ static void note_changed_keys(struct group *group, const struct rf_etcd_keys *ke
 {
     struct rf_tree_diff diff = rf_tree_compare(group->published.trees[kind], keys->trees[kind]);
     while (group->is_changed_complete && rf_tree_diff_next(&diff)) {
-        const struct rf_etcd_entry *entry = diff.after != NULL ? diff.after : diff.before;
+        const struct rf_etcd_entry *entry = diff.after != nullptr ? diff.after : diff.before;
         note_change(group, entry->id);
     }
 }
@@ -582,7 +583,7 @@ static bool send_report(struct group *group, const struct rf_etcd_keys *before)
     } else {
         report_all_members(group, placement, &report);
     }
-    report_marks(is_difference ? before : NULL, &group->published, &report);
+    report_marks(is_difference ? before : nullptr, &group->published, &report);
     const bool is_sent = !report.has_failed && config->publish(config->context, &report.group);
     rf_group_builder_fini(&report);
     rf_map_fini(&group->changed);
@@ -595,8 +596,8 @@ static bool send_report(struct group *group, const struct rf_etcd_keys *before)
 static const struct rf_group_state *find_published(const struct group *group)
 {
     const struct rf_etcd_seals_config *config = &group->seals->config;
-    return config->find_published != NULL ? config->find_published(config->context, group->name)
-                                          : NULL;
+    return config->find_published != nullptr ? config->find_published(config->context, group->name)
+                                             : nullptr;
 }
 
 /* Returns false if out of memory. */
@@ -624,7 +625,7 @@ static bool publish(struct rf_etcd_seals *seals, struct group *group, struct rf_
  * remaining ones would move keys, so the group is unavailable instead. */
 static bool is_withheld(const struct group *group)
 {
-    return group->is_stale && !group->was_published && find_published(group) == NULL;
+    return group->is_stale && !group->was_published && find_published(group) == nullptr;
 }
 
 /* Brings `hold_state` and `is_stale` up to date. Returns false if out of memory. */
@@ -682,7 +683,7 @@ static uint64_t run_group(struct rf_etcd_seals *seals, struct group *group, stru
     }
     group->is_listed &= group->chosen.revision == 0 && is_behind(group) && !group->is_stale;
     if (!is_behind(group) && is_blank(&group->latest.keys) && rf_tree_count(group->departed) == 0 &&
-        rf_tree_remove(&seals->groups, NULL, group->name) == 0) {
+        rf_tree_remove(&seals->groups, nullptr, group->name) == 0) {
         rf_list_set(&seals->active, &group->link, false);
         free_group(group);
         return UINT64_MAX;
@@ -705,14 +706,14 @@ uint64_t rf_etcd_seals_run(struct rf_etcd_seals *seals, struct rf_etcd_time now)
     }
     uint64_t next_ns = UINT64_MAX;
     struct group *next;
-    for (struct group *group = RF_LIST_FIRST(&seals->active, struct group, link); group != NULL;
+    for (struct group *group = RF_LIST_FIRST(&seals->active, struct group, link); group != nullptr;
          group = next) {
         next = RF_LIST_NEXT(group, struct group, link);
         next_ns = rf_earlier(next_ns, run_group(seals, group, now));
     }
     seals->is_listing = false;
     seals->is_settled = true;
-    seals->status = (struct rf_etcd_seals_status){0};
+    seals->status = (struct rf_etcd_seals_status){};
     RF_LIST_EACH(group, &seals->active, struct group, link) {
         seals->is_settled &= !group->is_listed;
         seals->status.held_count += group->hold_state == RF_ETCD_HELD;
@@ -732,7 +733,7 @@ bool rf_etcd_seals_propose(struct rf_etcd_seals *seals, struct rf_etcd_time now,
         }
         const struct rf_etcd_seal *seal = seal_of(group);
         const uint64_t token =
-            MAX(MAX(seal != NULL ? seal->token : 0, group->highest_token) + 1, now.unix_ms);
+            MAX(MAX(seal != nullptr ? seal->token : 0, group->highest_token) + 1, now.unix_ms);
         if (token > RF_FENCING_TOKEN_MAX) {
             continue;
         }
@@ -783,18 +784,18 @@ struct rf_etcd_seals_status rf_etcd_seals_status(const struct rf_etcd_seals *sea
 struct rf_etcd_hold *rf_etcd_seals_hold(const struct rf_etcd_seals *seals, const char *name)
 {
     struct group *group = find_group(seals, name);
-    return group != NULL ? &group->hold : NULL;
+    return group != nullptr ? &group->hold : nullptr;
 }
 
 struct rf_etcd_hold *rf_etcd_seals_next_hold(const struct rf_etcd_seals *seals, const char *after)
 {
     struct rf_tree_cursor cursor = rf_tree_select(seals->groups, rf_slice_text(after), 0);
-    for (struct group *group; (group = (struct group *)rf_tree_next(&cursor)) != NULL;) {
+    for (struct group *group; (group = (struct group *)rf_tree_next(&cursor)) != nullptr;) {
         if (group->hold_state != RF_ETCD_RELEASED) {
             return &group->hold;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool rf_etcd_seals_is_settled(const struct rf_etcd_seals *seals)
@@ -806,6 +807,6 @@ bool rf_etcd_seals_is_published(const struct rf_etcd_seals *seals, const char *n
                                 int64_t revision)
 {
     const struct group *group = find_group(seals, name);
-    return group == NULL || (!group->is_due && (group->is_stale || !is_behind(group) ||
-                                                group->chosen.revision >= revision));
+    return group == nullptr || (!group->is_due && (group->is_stale || !is_behind(group) ||
+                                                   group->chosen.revision >= revision));
 }

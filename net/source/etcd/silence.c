@@ -60,7 +60,7 @@ static void sample_cluster(struct rf_etcd_silence_detector *detector)
     struct rf_etcd_sample *sample = memset(&detector->sample, 0, sizeof(*sample));
     detector->group[0] = '\0';
     for (const struct rf_etcd_hold *hold = rf_etcd_seals_next_hold(detector->seals, "");
-         hold != NULL; hold = rf_etcd_seals_next_hold(detector->seals, hold->group)) {
+         hold != nullptr; hold = rf_etcd_seals_next_hold(detector->seals, hold->group)) {
         add_missing(sample, hold);
     }
     RF_TREE_EACH(struct rf_etcd_group, group, rf_etcd_store_groups(detector->store)) {
@@ -89,7 +89,7 @@ static void on_answer(void *context, const void *message, const struct rf_error 
     struct rf_etcd_sample *sample = context;
     const Etcd__TimeToLiveResponse *response = message;
     sample->answered_count++;
-    if (failure != NULL) {
+    if (failure != nullptr) {
         sample->has_failed = true;
         return;
     }
@@ -142,21 +142,21 @@ static bool conclude(struct rf_etcd_silence_detector *detector, uint64_t now_ns)
     enum rf_etcd_silence silence = may_be_silent(detector) ? RF_ETCD_SILENT : RF_ETCD_NOT_SILENT;
     silence = detector->sample.has_failed ? RF_ETCD_SILENCE_UNKNOWN : silence;
     struct rf_etcd_hold *hold =
-        is_cluster ? NULL : rf_etcd_seals_hold(detector->seals, detector->group);
-    if (hold != NULL) {
+        is_cluster ? nullptr : rf_etcd_seals_hold(detector->seals, detector->group);
+    if (hold != nullptr) {
         rf_etcd_hold_judge(hold, silence, now_ns);
     }
     hold = rf_etcd_seals_next_hold(detector->seals, detector->group);
     const bool applies_to_all =
         silence == RF_ETCD_SILENCE_UNKNOWN || (is_cluster && silence == RF_ETCD_NOT_SILENT);
-    for (; applies_to_all && hold != NULL;
+    for (; applies_to_all && hold != nullptr;
          hold = rf_etcd_seals_next_hold(detector->seals, hold->group)) {
         rf_etcd_hold_judge(hold, silence, now_ns);
     }
-    if (hold != NULL) {
+    if (hold != nullptr) {
         sample_group(detector, hold);
     }
-    return hold != NULL;
+    return hold != nullptr;
 }
 
 uint64_t rf_etcd_silence_detector_run(struct rf_etcd_silence_detector *detector, uint64_t now_ns)

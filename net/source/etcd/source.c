@@ -152,14 +152,14 @@ static void on_sealed(void *context, const void *response, const struct rf_error
     (void)response;
     struct rf_etcd_source *source = context;
     source->seals_under_way--;
-    if (failure == NULL) {
+    if (failure == nullptr) {
         return;
     }
     const uint64_t now_ns = rf_clock_ns();
     source->seal_pause_ns = now_ns + RF_ETCD_SEAL_RETRY_MS * RF_MS;
     if (failure->code != source->seal_log_code) {
         source->seal_log_code = failure->code;
-        source->seal_log = (struct rf_log_limit){0};
+        source->seal_log = (struct rf_log_limit){};
     }
     if (rf_log_admit(&source->seal_log, now_ns, 1, SEAL_WARNING_INTERVAL_S)) {
         rf_log(&source->config.log, RF_LOG_WARN,
@@ -191,7 +191,7 @@ static void send_seal(struct rf_etcd_source *source, const struct rf_etcd_propos
     request.compare = (Etcd__Compare *[]){&compare};
     request.success = (Etcd__Operation *[]){&operation};
     source->seals_under_way++;
-    rf_etcd_batcher_add(&source->seal_batcher, &request, rf_map_hash(0, proposal->group, NULL),
+    rf_etcd_batcher_add(&source->seal_batcher, &request, rf_map_hash(0, proposal->group, nullptr),
                         on_sealed, source);
     free(text);
 }
@@ -277,18 +277,18 @@ static void *run(void *context)
         (void)eventfd_read(fds[1].fd, &count);
     }
     rf_etcd_leases_stop(source->leases);
-    return NULL;
+    return nullptr;
 }
 
 static void add_name(void *names, const char *group)
 {
-    (void)RF_MUST(rf_map_get(names, sizeof(struct rf_map_key), group, NULL));
+    (void)RF_MUST(rf_map_get(names, sizeof(struct rf_map_key), group, nullptr));
 }
 
 /* The names are copied first, because the seals use the mirror, which a visit has locked. */
 static int add_saved_groups(struct rf_etcd_source *source, struct rf_error *err)
 {
-    struct rf_map names = {0};
+    struct rf_map names = {};
     rf_mirror_visit(source->mirror, add_name, &names);
     int code = 0;
     RF_HASH_TABLE_EACH(group, &names.table, struct rf_map_key, link) {
@@ -330,9 +330,10 @@ static int open_parts(struct rf_etcd_source *source, struct rf_error *err)
     source->quota = (struct rf_etcd_quota){.client = source->client, .prefix = options->prefix};
     source->leases =
         rf_etcd_leases_new(source->config.leases, source->config.registry, &source->loop);
-    rf_etcd_follower_init(&source->follower, &(struct rf_etcd_follower_config){
-                                                 source->client, source->store, source->mirror,
-                                                 options, NULL, source, begin_commit, end_commit});
+    rf_etcd_follower_init(&source->follower,
+                          &(struct rf_etcd_follower_config){source->client, source->store,
+                                                            source->mirror, options, nullptr,
+                                                            source, begin_commit, end_commit});
     code = rf_loop_open(&source->loop, err);
     return code < 0 ? code : add_saved_groups(source, err);
 }

@@ -51,7 +51,7 @@ static void retain_entry(const void *item)
 static void release_entry(const void *item)
 {
     struct entry *entry = (struct entry *)item;
-    if (entry != NULL && --entry->references == 0) {
+    if (entry != nullptr && --entry->references == 0) {
         free(entry->value);
         free(entry);
     }
@@ -84,13 +84,13 @@ void rf_etcd_keys_release(struct rf_etcd_keys *keys)
     for (size_t kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
         rf_tree_release(keys->trees[kind], &entries);
     }
-    *keys = (struct rf_etcd_keys){0};
+    *keys = (struct rf_etcd_keys){};
 }
 
 const struct rf_etcd_entry *rf_etcd_keys_find(const struct rf_etcd_keys *keys,
                                               enum rf_etcd_kind kind, const char *id)
 {
-    return rf_tree_find(keys->trees[kind], rf_slice_text(id), NULL);
+    return rf_tree_find(keys->trees[kind], rf_slice_text(id), nullptr);
 }
 
 struct rf_member rf_etcd_member_of(const struct rf_etcd_keys *keys,
@@ -99,31 +99,31 @@ struct rf_member rf_etcd_member_of(const struct rf_etcd_keys *keys,
     struct rf_member member = entry->value->lease.member;
     member.load =
         rf_etcd_load_of(rf_etcd_keys_find(keys, RF_ETCD_LOAD, member.id), member.instance);
-    if (entry->value->lease.check == NULL) {
+    if (entry->value->lease.check == nullptr) {
         return member;
     }
     const struct rf_etcd_verdict *result =
         rf_etcd_verdict_of(rf_etcd_keys_find(keys, RF_ETCD_CHECK, member.id), member.instance);
-    if (result != NULL && !member.is_unhealthy &&
+    if (result != nullptr && !member.is_unhealthy &&
         (result->is_unhealthy || result->since_ms > member.since_ms)) {
         member.since_ms = result->since_ms;
         member.reason = result->reason;
     }
-    const bool is_failing = result != NULL && result->is_unhealthy;
+    const bool is_failing = result != nullptr && result->is_unhealthy;
     rf_lease_add_check(
         &member,
         is_failing
             ? &(struct rf_lease_check_result){.is_timeout = result->failure == RF_FAILURE_TIMEOUT,
                                               .output = result->output}
-            : NULL,
-        result == NULL || result->failure == RF_FAILURE_NEVER_PASSED);
+            : nullptr,
+        result == nullptr || result->failure == RF_FAILURE_NEVER_PASSED);
     return member;
 }
 
 struct rf_mark rf_etcd_mark_of(const struct rf_etcd_entry *entry)
 {
-    struct rf_mark mark =
-        entry->value != NULL ? entry->value->mark : (struct rf_mark){.id = "", .is_lifted = true};
+    struct rf_mark mark = entry->value != nullptr ? entry->value->mark
+                                                  : (struct rf_mark){.id = "", .is_lifted = true};
     mark.kind = (enum rf_mark_kind)(entry->kind - RF_ETCD_DRAIN);
     mark.group = entry->group;
     (void)rf_mark_set_subject(&mark, entry->id); /* rf_etcd_key_parse has checked it */
@@ -157,7 +157,7 @@ uint32_t rf_etcd_keys_longest_ttl_s(const struct rf_etcd_keys *keys)
     for (uint64_t greatest = 1;;) {
         struct rf_tree_cursor cursor =
             rf_tree_select(keys->trees[RF_ETCD_MEMBER], rf_slice("", 0), greatest);
-        if (rf_tree_next(&cursor) == NULL) {
+        if (rf_tree_next(&cursor) == nullptr) {
             return (uint32_t)(greatest - 1);
         }
         greatest = cursor.value;
@@ -170,11 +170,11 @@ static int set_member(struct rf_etcd_keys *keys, const char *id, const struct rf
     struct rf_tree **tree = &keys->trees[RF_ETCD_MEMBER];
     uint64_t old_value = 0;
     const struct rf_etcd_entry *before = rf_tree_find(*tree, rf_slice_text(id), &old_value);
-    const bool was_ready = before != NULL && old_value > 1;
+    const bool was_ready = before != nullptr && old_value > 1;
     const bool was_ours = rf_etcd_entry_is_ours(before);
     const uint64_t value = tree_value_of(keys, after);
-    const int code = after != NULL ? rf_tree_put(tree, &entries, after, value)
-                                   : rf_tree_remove(tree, &entries, id);
+    const int code = after != nullptr ? rf_tree_put(tree, &entries, after, value)
+                                      : rf_tree_remove(tree, &entries, id);
     if (code == 0) {
         keys->ready_count += (uint32_t)(value > 1) - (uint32_t)was_ready;
         keys->ours_count += (uint32_t)rf_etcd_entry_is_ours(after) - (uint32_t)was_ours;
@@ -190,8 +190,8 @@ static int set_key(struct rf_etcd_keys *keys, const struct rf_etcd_name *name,
         return set_member(keys, name->id, after);
     }
     struct rf_tree **tree = &keys->trees[name->kind];
-    return after != NULL ? rf_tree_put(tree, &entries, after, 1)
-                         : rf_tree_remove(tree, &entries, name->id);
+    return after != nullptr ? rf_tree_put(tree, &entries, after, 1)
+                            : rf_tree_remove(tree, &entries, name->id);
 }
 
 static void clear_table(struct table *table)
@@ -200,14 +200,14 @@ static void clear_table(struct table *table)
         rf_etcd_keys_release(&((struct group *)group)->public.keys);
         free((void *)group);
     }
-    rf_tree_release(table->groups, NULL);
-    *table = (struct table){0};
+    rf_tree_release(table->groups, nullptr);
+    *table = (struct table){};
 }
 
 struct rf_etcd_store *rf_etcd_store_new(const struct rf_etcd_store_config *config)
 {
     struct rf_etcd_store *store = calloc(1, sizeof(*store));
-    if (store != NULL) {
+    if (store != nullptr) {
         store->config = *config;
     }
     return store;
@@ -215,7 +215,7 @@ struct rf_etcd_store *rf_etcd_store_new(const struct rf_etcd_store_config *confi
 
 void rf_etcd_store_free(struct rf_etcd_store *store)
 {
-    if (store != NULL) {
+    if (store != nullptr) {
         clear_table(&store->current);
         clear_table(&store->listed);
         free(store);
@@ -236,16 +236,16 @@ static size_t group_size(const char *name)
 /* Finds or adds a group, and marks it as changed. Returns NULL if out of memory. */
 static struct group *touch_group(struct table *table, const char *name)
 {
-    struct group *group = (struct group *)rf_tree_find(table->groups, rf_slice_text(name), NULL);
-    if (group == NULL) {
+    struct group *group = (struct group *)rf_tree_find(table->groups, rf_slice_text(name), nullptr);
+    if (group == nullptr) {
         group = calloc(1, sizeof(*group) + rf_text_size(name));
-        if (group == NULL) {
-            return NULL;
+        if (group == nullptr) {
+            return nullptr;
         }
         group->public.name = strcpy(group->name, name);
-        if (rf_tree_put(&table->groups, NULL, group, 1) < 0) {
+        if (rf_tree_put(&table->groups, nullptr, group, 1) < 0) {
             free(group);
-            return NULL;
+            return nullptr;
         }
         table->size += group_size(name);
     }
@@ -272,24 +272,24 @@ static const struct entry *make_entry(struct rf_etcd_store *store, const struct 
     const rf_etcd_digest hash = hash_pair(pair);
     const struct entry *known =
         (const void *)rf_etcd_store_find(store, name->kind, name->group, name->id);
-    if (known != NULL && known->value != NULL && known->hash == hash &&
+    if (known != nullptr && known->value != nullptr && known->hash == hash &&
         known->public.lease == pair->lease && known->public.mod_revision == pair->mod_revision) {
         retain_entry(known);
         return known;
     }
-    union rf_etcd_value *value = NULL;
+    union rf_etcd_value *value = nullptr;
     size_t value_size = 0;
     const struct rf_etcd_import *import = store->config.import;
     const struct rf_slice text = rf_etcd_slice(pair->value);
     const int code =
-        import != NULL
+        import != nullptr
             ? rf_etcd_import_parse_value(import, name->id, text, &value, &value_size, why)
             : rf_etcd_value_parse(name->kind, text, &value, &value_size, why);
     const size_t size = sizeof(struct entry) + rf_text_size(name->group) + rf_text_size(name->id);
-    struct entry *entry = code != -ENOMEM ? malloc(size) : NULL;
-    if (entry == NULL) {
+    struct entry *entry = code != -ENOMEM ? malloc(size) : nullptr;
+    if (entry == nullptr) {
         free(value);
-        return NULL;
+        return nullptr;
     }
     *entry = (struct entry){
         .public = {.kind = name->kind,
@@ -305,11 +305,11 @@ static const struct entry *make_entry(struct rf_etcd_store *store, const struct 
     char *at = entry->texts;
     entry->public.group = rf_text_put(&at, name->group);
     entry->public.id = rf_text_put(&at, name->id);
-    if (value != NULL && rf_etcd_kind_is_lease(name->kind)) {
+    if (value != nullptr && rf_etcd_kind_is_lease(name->kind)) {
         value->lease.member.group = entry->public.group;
-        if (import == NULL) {
+        if (import == nullptr) {
             value->lease.member.id = entry->public.id;
-        } else if (value->lease.member.id == NULL) {
+        } else if (value->lease.member.id == nullptr) {
             value->lease.member.id = rf_etcd_last_segment(entry->public.id);
         }
     }
@@ -320,11 +320,11 @@ static const struct entry *make_entry(struct rf_etcd_store *store, const struct 
  * that are stored in etcd were computed that way. */
 static rf_etcd_digest digest_of(const struct entry *entry)
 {
-    if (entry == NULL) {
+    if (entry == nullptr) {
         return 0;
     }
-    const bool has_disabled = entry->public.kind == RF_ETCD_MEMBER && entry->value != NULL &&
-                              entry->value->lease.member.disabled_points != NULL;
+    const bool has_disabled = entry->public.kind == RF_ETCD_MEMBER && entry->value != nullptr &&
+                              entry->value->lease.member.disabled_points != nullptr;
     return entry->hash + has_disabled;
 }
 
@@ -332,25 +332,27 @@ static rf_etcd_digest digest_of(const struct entry *entry)
 static int replace(struct rf_etcd_store *store, struct table *table,
                    const struct rf_etcd_name *name, const struct entry *after)
 {
-    if (after == NULL && rf_tree_find(table->groups, rf_slice_text(name->group), NULL) == NULL) {
+    if (after == nullptr &&
+        rf_tree_find(table->groups, rf_slice_text(name->group), nullptr) == nullptr) {
         return 0;
     }
     struct group *group = touch_group(table, name->group);
-    if (group == NULL) {
+    if (group == nullptr) {
         return -ENOMEM;
     }
     struct rf_etcd_keys *keys = &group->public.keys;
     const struct entry *before = (const void *)rf_etcd_keys_find(keys, name->kind, name->id);
-    if (before != NULL) {
+    if (before != nullptr) {
         retain_entry(before);
     }
     int code = set_key(keys, name, (const struct rf_etcd_entry *)after);
     if (code == 0 && before != after) {
-        table->size += (after != NULL ? after->size : 0) - (before != NULL ? before->size : 0);
+        table->size +=
+            (after != nullptr ? after->size : 0) - (before != nullptr ? before->size : 0);
         if (rf_etcd_kind_is_sealed(name->kind)) {
             keys->digest += digest_of(after) - digest_of(before);
         }
-        if (!store->is_listing && store->config.changed != NULL) {
+        if (!store->is_listing && store->config.changed != nullptr) {
             store->config.changed(store->config.context, (const struct rf_etcd_entry *)before,
                                   (const struct rf_etcd_entry *)after);
         }
@@ -371,29 +373,29 @@ int rf_etcd_store_apply(struct rf_etcd_store *store, const Etcd__KeyValue *pair,
                         struct rf_error *err)
 {
     struct rf_etcd_name name;
-    struct rf_error why = {0};
+    struct rf_error why = {};
     const struct rf_slice key = rf_etcd_slice(pair->key);
     const struct rf_etcd_import *import = store->config.import;
-    if (import != NULL && import != rf_etcd_options_find_import(store->config.options, key)) {
+    if (import != nullptr && import != rf_etcd_options_find_import(store->config.options, key)) {
         return 0;
     }
-    if ((import != NULL ? rf_etcd_import_parse_key(import, key, &name, &why)
-                        : rf_etcd_key_parse(store->config.prefix, key, &name, &why)) < 0) {
-        store->config.skipped(store->config.context, key, is_deleted ? NULL : why.text);
+    if ((import != nullptr ? rf_etcd_import_parse_key(import, key, &name, &why)
+                           : rf_etcd_key_parse(store->config.prefix, key, &name, &why)) < 0) {
+        store->config.skipped(store->config.context, key, is_deleted ? nullptr : why.text);
         return 0;
     }
     struct table *table = store->is_listing ? &store->listed : &store->current;
-    const struct entry *entry = is_deleted ? NULL : make_entry(store, &name, pair, &why);
-    const bool is_malformed = entry != NULL && entry->value == NULL;
+    const struct entry *entry = is_deleted ? nullptr : make_entry(store, &name, pair, &why);
+    const bool is_malformed = entry != nullptr && entry->value == nullptr;
     const int code =
-        entry == NULL && !is_deleted
+        entry == nullptr && !is_deleted
             ? -ENOMEM
-            : replace(store, table, &name, import != NULL && is_malformed ? NULL : entry);
+            : replace(store, table, &name, import != nullptr && is_malformed ? nullptr : entry);
     release_entry(entry);
     if (code < 0) {
         return fail_memory(err);
     }
-    store->config.skipped(store->config.context, key, is_malformed ? why.text : NULL);
+    store->config.skipped(store->config.context, key, is_malformed ? why.text : nullptr);
     if (table->size > store->config.size_max) {
         return rf_error_set(
             err, RF_ELIMIT,
@@ -408,7 +410,7 @@ static void report_differences(const struct rf_etcd_store *store, const struct r
 {
     for (size_t kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
         struct rf_tree_diff diff = rf_tree_compare(before->trees[kind], after->trees[kind]);
-        while (store->config.changed != NULL && rf_tree_diff_next(&diff)) {
+        while (store->config.changed != nullptr && rf_tree_diff_next(&diff)) {
             store->config.changed(store->config.context, diff.before, diff.after);
         }
     }
@@ -420,18 +422,18 @@ static int adopt_list(struct rf_etcd_store *store)
     /* If the store has a group that the new list lacks, add the group to `listed` without keys. The
      * `committed` callback then receives an empty group, which means that the group is gone. */
     RF_TREE_EACH(struct rf_etcd_group, group, store->current.groups) {
-        if (touch_group(&store->listed, group->name) == NULL) {
+        if (touch_group(&store->listed, group->name) == nullptr) {
             return -ENOMEM;
         }
     }
     struct table old = store->current;
     store->current = store->listed;
-    store->listed = (struct table){0};
+    store->listed = (struct table){};
     store->is_listing = false;
     RF_TREE_EACH(struct rf_etcd_group, group, store->current.groups) {
         const struct rf_etcd_group *before =
-            rf_tree_find(old.groups, rf_slice_text(group->name), NULL);
-        report_differences(store, before != NULL ? &before->keys : &(struct rf_etcd_keys){0},
+            rf_tree_find(old.groups, rf_slice_text(group->name), nullptr);
+        report_differences(store, before != nullptr ? &before->keys : &(struct rf_etcd_keys){},
                            &group->keys);
     }
     clear_table(&old);
@@ -445,7 +447,7 @@ static void drop_if_empty(struct table *table, struct group *group)
             return;
         }
     }
-    if (rf_tree_remove(&table->groups, NULL, group->name) == 0) {
+    if (rf_tree_remove(&table->groups, nullptr, group->name) == 0) {
         table->size -= group_size(group->name);
         rf_etcd_keys_release(&group->public.keys);
         free(group);
@@ -460,7 +462,7 @@ int rf_etcd_store_commit(struct rf_etcd_store *store, int64_t revision, struct r
     store->revision = revision;
     struct table *table = &store->current;
     struct group *group;
-    while ((group = RF_LIST_FIRST(&table->touched, struct group, link)) != NULL) {
+    while ((group = RF_LIST_FIRST(&table->touched, struct group, link)) != nullptr) {
         if (store->config.committed(store->config.context, &group->public, revision) < 0) {
             return fail_memory(err);
         }
@@ -476,7 +478,7 @@ int rf_etcd_store_apply_events(struct rf_etcd_store *store, int64_t list_revisio
                                const Etcd__WatchResponse *response, struct rf_error *err)
 {
     for (size_t i = 0; i < response->n_events; i++) {
-        if (response->events[i]->kv == NULL || response->fragment) {
+        if (response->events[i]->kv == nullptr || response->fragment) {
             return rf_error_set(err, RF_EMALFORMED, "an event of the watch is incomplete");
         }
     }
@@ -511,7 +513,7 @@ const struct rf_tree *rf_etcd_store_groups(const struct rf_etcd_store *store)
 const struct rf_etcd_group *rf_etcd_store_group(const struct rf_etcd_store *store,
                                                 const char *group)
 {
-    return rf_tree_find(store->current.groups, rf_slice_text(group), NULL);
+    return rf_tree_find(store->current.groups, rf_slice_text(group), nullptr);
 }
 
 const struct rf_etcd_entry *rf_etcd_store_find(const struct rf_etcd_store *store,
@@ -519,7 +521,7 @@ const struct rf_etcd_entry *rf_etcd_store_find(const struct rf_etcd_store *store
                                                const char *id)
 {
     const struct rf_etcd_group *found = rf_etcd_store_group(store, group);
-    return found != NULL ? rf_etcd_keys_find(&found->keys, kind, id) : NULL;
+    return found != nullptr ? rf_etcd_keys_find(&found->keys, kind, id) : nullptr;
 }
 
 int64_t rf_etcd_store_revision(const struct rf_etcd_store *store)

@@ -30,7 +30,7 @@ struct rf_etcd_entry {
 
 static inline bool rf_etcd_entry_is_valid(const struct rf_etcd_entry *entry)
 {
-    return entry != NULL && entry->value != NULL;
+    return entry != nullptr && entry->value != nullptr;
 }
 
 /* Each returns the value of a key of its kind, or NULL if the key is missing, malformed, or about
@@ -41,7 +41,7 @@ static inline const struct rf_etcd_verdict *rf_etcd_verdict_of(const struct rf_e
 {
     return rf_etcd_entry_is_valid(entry) && entry->value->verdict.instance == instance
                ? &entry->value->verdict
-               : NULL;
+               : nullptr;
 }
 
 static inline const struct rf_etcd_votes *rf_etcd_votes_of(const struct rf_etcd_entry *entry,
@@ -49,7 +49,7 @@ static inline const struct rf_etcd_votes *rf_etcd_votes_of(const struct rf_etcd_
 {
     return rf_etcd_entry_is_valid(entry) && entry->value->votes.instance == instance
                ? &entry->value->votes
-               : NULL;
+               : nullptr;
 }
 
 /* This one returns 0 instead. */
@@ -62,7 +62,7 @@ static inline uint64_t rf_etcd_load_of(const struct rf_etcd_entry *entry, uint64
 
 static inline const struct rf_etcd_ended *rf_etcd_ended_of(const struct rf_etcd_entry *entry)
 {
-    return rf_etcd_entry_is_valid(entry) ? &entry->value->ended : NULL;
+    return rf_etcd_entry_is_valid(entry) ? &entry->value->ended : nullptr;
 }
 
 /* Builds the id of a new etcd lease. Its two highest bytes are "rf", which shows that a registry
@@ -78,8 +78,8 @@ static inline bool rf_etcd_lease_is_ours(int64_t lease)
  * wrote directly to etcd, and for NULL. */
 static inline bool rf_etcd_entry_is_ours(const struct rf_etcd_entry *entry)
 {
-    return entry != NULL && entry->value != NULL && entry->value->lease.member.instance != 0 &&
-           rf_etcd_lease_is_ours(entry->lease);
+    return entry != nullptr && entry->value != nullptr &&
+           entry->value->lease.member.instance != 0 && rf_etcd_lease_is_ours(entry->lease);
 }
 
 /* Keeps an entry valid until it is released. */

@@ -40,14 +40,14 @@ static struct rf_endpoint_slice *find_slice(const struct rf_kubernetes_groups *g
                                             enum rf_kubernetes_kind kind, const char *key)
 {
     struct rf_hash_table_link *link =
-        rf_hash_table_find(&groups->slices, rf_map_hash(groups->context->seed, key, NULL));
-    for (; link != NULL; link = rf_hash_table_next(link)) {
+        rf_hash_table_find(&groups->slices, rf_map_hash(groups->context->seed, key, nullptr));
+    for (; link != nullptr; link = rf_hash_table_next(link)) {
         struct rf_endpoint_slice *slice = RF_CONTAINER(link, struct rf_endpoint_slice, by_key);
         if (slice->kind == kind && strcmp(slice->key, key) == 0) {
             return slice;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct rf_endpoint_slice *
@@ -57,13 +57,13 @@ rf_kubernetes_groups_find_service(const struct rf_kubernetes_groups *groups, con
     const char *namespace = rf_kubernetes_text(metadata, "namespace");
     const char *name =
         rf_kubernetes_text(json_object_get(metadata, "labels"), RF_KUBERNETES_SERVICE_LABEL);
-    if (namespace == NULL || name == NULL) {
-        return NULL;
+    if (namespace == nullptr || name == nullptr) {
+        return nullptr;
     }
     char key[3 * RF_NAME_SIZE_MAX];
     (void)snprintf(key, sizeof(key), RF_KUBERNETES_SERVICE_KEY, namespace, name);
     const struct rf_endpoint_slice *service = find_slice(groups, RF_KUBERNETES_SERVICES, key);
-    return service != NULL && service->problem == NULL ? service : NULL;
+    return service != nullptr && service->problem == nullptr ? service : nullptr;
 }
 
 static void end_hold(struct rf_kubernetes_groups *groups, struct rf_kubernetes_group *group)
@@ -86,7 +86,7 @@ static void touch_pods(const struct rf_endpoint_slice *slice)
 {
     for (size_t i = 0; i < slice->count; i++) {
         struct rf_kubernetes_pod *pod = slice->endpoints[i].pod;
-        if (pod != NULL) {
+        if (pod != nullptr) {
             rf_list_set(&slice->owner->changed_pods, &pod->in_changed, true);
         }
     }
@@ -94,9 +94,9 @@ static void touch_pods(const struct rf_endpoint_slice *slice)
 
 static void detach(struct rf_endpoint *endpoint)
 {
-    if (endpoint->pod != NULL) {
+    if (endpoint->pod != nullptr) {
         rf_list_remove(&endpoint->pod->endpoints, &endpoint->link);
-        endpoint->pod = NULL;
+        endpoint->pod = nullptr;
     }
 }
 
@@ -116,12 +116,12 @@ static void retire(struct rf_kubernetes_groups *groups, struct rf_endpoint_slice
 {
     rf_hash_table_remove(&groups->slices, &slice->by_key);
     rf_list_set(&groups->changed, &slice->owner->in_changed, true);
-    if (next == NULL) {
+    if (next == nullptr) {
         groups->has_new_labels |= slice->kind == RF_KUBERNETES_SERVICES;
-        groups->context->skip(groups->context, slice->key, NULL);
+        groups->context->skip(groups->context, slice->key, nullptr);
     }
     if (slice->group[0] == '\0' ||
-        (next != NULL && next->owner == slice->owner && next->ports == slice->ports)) {
+        (next != nullptr && next->owner == slice->owner && next->ports == slice->ports)) {
         drop(groups, slice);
     } else {
         slice->is_held = true;
@@ -134,7 +134,7 @@ static void retire(struct rf_kubernetes_groups *groups, struct rf_endpoint_slice
 static bool is_checked_later(const struct rf_endpoint_slice *slice)
 {
     return (slice->kind == RF_KUBERNETES_SERVICES || slice->is_other_family || slice->count > 0) &&
-           slice->problem == NULL && !slice->is_held && !slice->is_outdated;
+           slice->problem == nullptr && !slice->is_held && !slice->is_outdated;
 }
 
 int rf_kubernetes_groups_put(struct rf_kubernetes_groups *groups, struct rf_endpoint_slice *slice,
@@ -144,11 +144,12 @@ int rf_kubernetes_groups_put(struct rf_kubernetes_groups *groups, struct rf_endp
     if (!is_checked_later(slice)) {
         groups->context->skip(groups->context, slice->key, slice->problem);
     }
-    const bool is_malformed = before != NULL && slice->group[0] == '\0' && slice->problem != NULL;
+    const bool is_malformed =
+        before != nullptr && slice->group[0] == '\0' && slice->problem != nullptr;
     if (is_malformed || !rf_hash_table_reserve(&groups->slices) ||
         (slice->owner = rf_map_get(&groups->groups, offsetof(struct rf_kubernetes_group, name),
-                                   slice->group, NULL)) == NULL) {
-        if (before != NULL) {
+                                   slice->group, nullptr)) == nullptr) {
+        if (before != nullptr) {
             before->generation = groups->generation;
             before->is_outdated = is_malformed;
         }
@@ -156,13 +157,13 @@ int rf_kubernetes_groups_put(struct rf_kubernetes_groups *groups, struct rf_endp
         return is_malformed ? 0 : rf_error_set(err, -ENOMEM, "out of memory");
     }
     groups->has_new_labels |=
-        !rf_text_is_equal(before != NULL ? before->labels : NULL, slice->labels);
-    if (before != NULL) {
+        !rf_text_is_equal(before != nullptr ? before->labels : nullptr, slice->labels);
+    if (before != nullptr) {
         retire(groups, before, slice, now_ns);
     }
     slice->generation = groups->generation;
     rf_hash_table_insert(&groups->slices, &slice->by_key,
-                         rf_map_hash(groups->context->seed, slice->key, NULL));
+                         rf_map_hash(groups->context->seed, slice->key, nullptr));
     rf_list_append(&slice->owner->slices, &slice->link);
     rf_list_set(&groups->changed, &slice->owner->in_changed, true);
     return 0;
@@ -172,8 +173,8 @@ void rf_kubernetes_groups_remove(struct rf_kubernetes_groups *groups,
                                  const struct rf_endpoint_slice *deleted, uint64_t now_ns)
 {
     struct rf_endpoint_slice *slice = find_slice(groups, deleted->kind, deleted->key);
-    if (slice != NULL) {
-        retire(groups, slice, NULL, now_ns);
+    if (slice != nullptr) {
+        retire(groups, slice, nullptr, now_ns);
     }
 }
 
@@ -187,7 +188,7 @@ void rf_kubernetes_groups_sweep(struct rf_kubernetes_groups *groups, enum rf_kub
 {
     RF_HASH_TABLE_EACH(slice, &groups->slices, struct rf_endpoint_slice, by_key) {
         if (slice->kind == kind && slice->generation != groups->generation) {
-            retire(groups, slice, NULL, now_ns);
+            retire(groups, slice, nullptr, now_ns);
         }
     }
 }
@@ -199,8 +200,9 @@ void rf_kubernetes_groups_sweep(struct rf_kubernetes_groups *groups, enum rf_kub
  */
 static const char *judge(const struct rf_endpoint_slice *slice, const struct rf_list *services)
 {
-    const char *why_void =
-        slice->needs_service ? "its Service is gone, or lacks the label: delete the slice" : NULL;
+    const char *why_void = slice->needs_service
+                               ? "its Service is gone, or lacks the label: delete the slice"
+                               : nullptr;
     RF_LIST_EACH(service, services, struct rf_endpoint_slice, in_services) {
         if (strcmp(service->service, slice->service) != 0) {
             continue;
@@ -210,7 +212,8 @@ static const char *judge(const struct rf_endpoint_slice *slice, const struct rf_
         if (service->is_external_name) {
             why_void = "its Service has the type ExternalName: delete the slice";
         } else if (slice->assumed_port == 0 || slice->assumed_port == service->ports || takes_any) {
-            return NULL; /* a held version counts too, because slices follow their Service later */
+            return nullptr; /* a held version counts too, because slices follow their Service later
+                             */
         } else {
             why_void = RF_KUBERNETES_NO_PORT;
         }
@@ -229,7 +232,7 @@ static void judge_slices(struct rf_kubernetes_group *group)
     }
     EACH_SLICE(slice, group)
     {
-        const char *why_void = slice->count > 0 ? judge(slice, &services) : NULL;
+        const char *why_void = slice->count > 0 ? judge(slice, &services) : nullptr;
         if (why_void != slice->why_void) {
             slice->why_void = why_void;
             touch_pods(slice);
@@ -250,13 +253,13 @@ static const char *explain(const struct rf_endpoint_slice *subject)
         if (slice == subject || strcmp(slice->service, subject->service) != 0) {
             continue;
         }
-        if ((slice->count > 0 && slice->why_void == NULL) ||
+        if ((slice->count > 0 && slice->why_void == nullptr) ||
             slice->kind == RF_KUBERNETES_SERVICES) {
-            return NULL;
+            return nullptr;
         }
         best = best == subject || best->is_other_family ? slice : best;
     }
-    return best->why_void != NULL ? best->why_void : best->why_empty;
+    return best->why_void != nullptr ? best->why_void : best->why_empty;
 }
 
 /* Reports the Services and slices without members. That waits for the end of a hold, because a
@@ -270,7 +273,7 @@ static void check_members(struct rf_kubernetes_groups *groups, struct rf_kuberne
             continue;
         }
         const char *reason = explain(slice);
-        if (reason == NULL || group->is_settled) {
+        if (reason == nullptr || group->is_settled) {
             groups->context->skip(groups->context, slice->key, reason);
         } else if (group->hold_end_ns == 0) {
             restart_hold(groups, group, now_ns);
@@ -283,7 +286,7 @@ static void drop_slices(struct rf_kubernetes_groups *groups, struct rf_kubernete
                         bool only_held)
 {
     struct rf_endpoint_slice *next = RF_LIST_FIRST(&group->slices, struct rf_endpoint_slice, link);
-    while (next != NULL) {
+    while (next != nullptr) {
         struct rf_endpoint_slice *slice = next;
         next = RF_LIST_NEXT(slice, struct rf_endpoint_slice, link);
         if (slice->is_held || !only_held) {
@@ -294,7 +297,7 @@ static void drop_slices(struct rf_kubernetes_groups *groups, struct rf_kubernete
 
 uint64_t rf_kubernetes_groups_expire(struct rf_kubernetes_groups *groups, uint64_t now_ns)
 {
-    while (groups->holding.first != NULL) {
+    while (groups->holding.first != nullptr) {
         struct rf_kubernetes_group *group =
             RF_CONTAINER(groups->holding.first, struct rf_kubernetes_group, in_holding);
         if (group->hold_end_ns > now_ns) {
@@ -330,7 +333,8 @@ static int compare(const struct rf_endpoint *a, const struct rf_endpoint *b)
 static const struct rf_member *find_before(const struct rf_group_state *before,
                                            const struct rf_endpoint *endpoint)
 {
-    return before != NULL ? rf_tree_find(before->members, rf_slice_text(endpoint->id), NULL) : NULL;
+    return before != nullptr ? rf_tree_find(before->members, rf_slice_text(endpoint->id), nullptr)
+                             : nullptr;
 }
 
 /* Whether this registry has seen the pod ready, which a slice does not say. Only such pods keep
@@ -338,7 +342,7 @@ static const struct rf_member *find_before(const struct rf_group_state *before,
 static bool was_ready(const struct rf_group_state *before, const struct rf_endpoint *endpoint)
 {
     const struct rf_member *member = find_before(before, endpoint);
-    return member != NULL && member->state == RF_MEMBER_ALIVE &&
+    return member != nullptr && member->state == RF_MEMBER_ALIVE &&
            strcmp(member->addr, endpoint->addr) == 0 && member->failure != RF_FAILURE_NEVER_PASSED;
 }
 
@@ -348,7 +352,7 @@ static bool was_ready(const struct rf_group_state *before, const struct rf_endpo
 static enum rf_member_reason drain_reason(const struct rf_kubernetes_group *group,
                                           const struct rf_member *previous)
 {
-    if (group->last_exit != RF_REASON_REGISTERED || previous == NULL) {
+    if (group->last_exit != RF_REASON_REGISTERED || previous == nullptr) {
         return group->last_exit;
     }
     if (previous->state == RF_MEMBER_DRAINING) {
@@ -396,12 +400,12 @@ static bool index_slices(struct rf_kubernetes_group *group)
     {
         for (size_t i = 0; !slice->is_indexed && i < slice->count; i++) {
             struct rf_endpoint *endpoint = &slice->endpoints[i];
-            if (endpoint->pod != NULL) {
+            if (endpoint->pod != nullptr) {
                 continue; /* an earlier call has failed */
             }
             endpoint->slice = slice;
-            endpoint->pod = rf_map_get(&group->pods, sizeof(*endpoint->pod), endpoint->id, NULL);
-            if (endpoint->pod == NULL) {
+            endpoint->pod = rf_map_get(&group->pods, sizeof(*endpoint->pod), endpoint->id, nullptr);
+            if (endpoint->pod == nullptr) {
                 return false;
             }
             rf_list_append(&endpoint->pod->endpoints, &endpoint->link);
@@ -415,10 +419,10 @@ static bool index_slices(struct rf_kubernetes_group *group)
 /* Returns the endpoint that counts, or NULL if the pod has gone. */
 static const struct rf_endpoint *find_winner(const struct rf_kubernetes_pod *pod)
 {
-    const struct rf_endpoint *winner = NULL;
+    const struct rf_endpoint *winner = nullptr;
     RF_LIST_EACH(endpoint, &pod->endpoints, struct rf_endpoint, link) {
-        if (endpoint->slice->why_void == NULL &&
-            (winner == NULL || compare(endpoint, winner) < 0)) {
+        if (endpoint->slice->why_void == nullptr &&
+            (winner == nullptr || compare(endpoint, winner) < 0)) {
             winner = endpoint;
         }
     }
@@ -429,7 +433,7 @@ static const struct rf_endpoint *find_winner(const struct rf_kubernetes_pod *pod
  * the slices need not show a pod that terminates quickly. */
 static enum rf_member_reason exit_of(const struct rf_endpoint *winner)
 {
-    if (winner == NULL || winner->is_terminating) {
+    if (winner == nullptr || winner->is_terminating) {
         return RF_REASON_STOPPED;
     }
     return winner->is_serving ? RF_REASON_DRAINING : RF_REASON_CHECK_FAILED;
@@ -440,14 +444,14 @@ static void review_pod(struct rf_kubernetes_group *group, struct rf_kubernetes_p
     const struct rf_endpoint *winner = find_winner(pod);
     const bool is_counted = pod->is_ready;
     group->ready_count -= pod->is_ready;
-    pod->is_ready = winner != NULL && winner->is_serving && !winner->is_terminating &&
+    pod->is_ready = winner != nullptr && winner->is_serving && !winner->is_terminating &&
                     winner->slice->weight > 0;
     group->ready_count += pod->is_ready;
     if (is_counted && !pod->is_ready) {
         group->last_exit = exit_of(winner);
     }
     struct rf_endpoint *next = RF_LIST_FIRST(&pod->endpoints, struct rf_endpoint, link);
-    for (struct rf_endpoint *endpoint; (endpoint = next) != NULL;) {
+    for (struct rf_endpoint *endpoint; (endpoint = next) != nullptr;) {
         next = RF_LIST_NEXT(endpoint, struct rf_endpoint, link);
         if (endpoint != winner && endpoint->slice->is_held) {
             /* The pod has reappeared. If it ends during the hold, this copy must not revive it. */
@@ -463,10 +467,10 @@ static bool report_changes(struct rf_kubernetes_context *context,
     const struct rf_group_state *before = context->find(context, group->name);
     struct rf_group_builder report = {.group = {.name = group->name,
                                                 .is_difference = group->is_put,
-                                                .is_claimed = group->slices.first != NULL}};
+                                                .is_claimed = group->slices.first != nullptr}};
     RF_LIST_EACH(pod, &group->changed_pods, struct rf_kubernetes_pod, in_changed) {
         const struct rf_endpoint *winner = find_winner(pod);
-        if (winner != NULL) {
+        if (winner != nullptr) {
             const struct rf_member member = describe(group, winner, before);
             rf_group_builder_put(&report, &member);
         } else {
@@ -500,8 +504,8 @@ static bool put_group(struct rf_kubernetes_context *context, struct rf_kubernete
     group->had_ready = group->ready_count > 0;
     struct rf_kubernetes_pod *pod;
     while ((pod = RF_LIST_POP(&group->changed_pods, struct rf_kubernetes_pod, in_changed)) !=
-           NULL) {
-        if (pod->endpoints.first == NULL) {
+           nullptr) {
+        if (pod->endpoints.first == nullptr) {
             rf_map_delete(&group->pods, pod);
         }
     }
@@ -511,7 +515,7 @@ static bool put_group(struct rf_kubernetes_context *context, struct rf_kubernete
 int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups, uint64_t now_ns,
                                struct rf_error *err)
 {
-    while (groups->changed.first != NULL) {
+    while (groups->changed.first != nullptr) {
         struct rf_kubernetes_group *group =
             RF_CONTAINER(groups->changed.first, struct rf_kubernetes_group, in_changed);
         judge_slices(group);
@@ -520,7 +524,7 @@ int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups, uint64_t now
             return rf_error_set(err, -ENOMEM, "out of memory");
         }
         rf_list_remove(&groups->changed, &group->in_changed);
-        if (group->slices.first == NULL) {
+        if (group->slices.first == nullptr) {
             end_hold(groups, group);
             rf_map_fini(&group->pods);
             rf_map_delete(&groups->groups, group);

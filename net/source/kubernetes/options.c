@@ -20,7 +20,7 @@ enum { TOKEN_SIZE_MAX = 16 * 1024, HTTP_PORT = 80, HTTPS_PORT = 443 };
 
 static size_t ip_size(const char *host, struct rf_address *ret_address)
 {
-    uint32_t words[4] = {0};
+    uint32_t words[4] = {};
     *ret_address = (struct rf_address){.ip_size = (uint8_t)rf_ip_parse(host, strlen(host), words)};
     memcpy(ret_address->ip, words, sizeof(words));
     return ret_address->ip_size;
@@ -30,7 +30,7 @@ static size_t ip_size(const char *host, struct rf_address *ret_address)
 static bool is_visible(struct rf_slice text, const char *except)
 {
     for (size_t i = 0; i < text.size; i++) {
-        if (text.data[i] <= ' ' || text.data[i] > '~' || strchr(except, text.data[i]) != NULL) {
+        if (text.data[i] <= ' ' || text.data[i] > '~' || strchr(except, text.data[i]) != nullptr) {
             return false;
         }
     }
@@ -39,7 +39,7 @@ static bool is_visible(struct rf_slice text, const char *except)
 
 static int set_url(struct rf_kubernetes_options *options, const char *url, struct rf_error *err)
 {
-    if (strchr(url, '@') != NULL) { /* not quoted, since it may contain a password */
+    if (strchr(url, '@') != nullptr) { /* not quoted, since it may contain a password */
         return rf_error_set(err, -EINVAL, "the URL has a user name: use -kubernetes-token-file");
     }
     const bool has_tls = strncmp(url, "https://", strlen("https://")) == 0;
@@ -66,7 +66,7 @@ static int set_url(struct rf_kubernetes_options *options, const char *url, struc
         return rf_error_set(err, -EINVAL, "%s: plain HTTP is allowed only on loopback; use https",
                             RF_QUOTED(url));
     }
-    if (!has_tls && options->ca_file != NULL) {
+    if (!has_tls && options->ca_file != nullptr) {
         return rf_error_set(err, -EINVAL, "%s has no TLS: use https, or omit -kubernetes-ca-file",
                             RF_QUOTED(url));
     }
@@ -82,14 +82,15 @@ static int set_in_cluster(struct rf_kubernetes_options *options, struct rf_error
 {
     const char *host = getenv("KUBERNETES_SERVICE_HOST");
     const char *port = getenv("KUBERNETES_SERVICE_PORT");
-    if (host == NULL || port == NULL || host[0] == '\0' || port[0] == '\0') {
+    if (host == nullptr || port == nullptr || host[0] == '\0' || port[0] == '\0') {
         return rf_error_set(err, -EINVAL,
                             "in-cluster needs the variables KUBERNETES_SERVICE_HOST and "
                             "KUBERNETES_SERVICE_PORT; outside a pod, give the API server's URL");
     }
-    options->token_file = options->token_file != NULL ? options->token_file : ACCOUNT_DIR "token";
-    options->ca_file = options->ca_file != NULL ? options->ca_file : ACCOUNT_DIR "ca.crt";
-    options->is_ipv6 = strchr(host, ':') != NULL;
+    options->token_file =
+        options->token_file != nullptr ? options->token_file : ACCOUNT_DIR "token";
+    options->ca_file = options->ca_file != nullptr ? options->ca_file : ACCOUNT_DIR "ca.crt";
+    options->is_ipv6 = strchr(host, ':') != nullptr;
     char url[RF_KUBERNETES_URL_SIZE + 1];
     (void)snprintf(url, sizeof(url), options->is_ipv6 ? "https://[%s]:%s" : "https://%s:%s", host,
                    port);
@@ -130,13 +131,13 @@ static int set_namespaces(struct rf_kubernetes_options *options, struct rf_error
 
 int rf_kubernetes_options_apply(struct rf_kubernetes_options *options, struct rf_error *err)
 {
-    if (options->server == NULL) {
-        const char *given = options->token_file != NULL        ? "token-file"
-                            : options->ca_file != NULL         ? "ca-file"
-                            : options->namespaces_text != NULL ? "namespaces"
-                            : options->family != NULL          ? "family"
-                                                               : NULL;
-        return given != NULL
+    if (options->server == nullptr) {
+        const char *given = options->token_file != nullptr        ? "token-file"
+                            : options->ca_file != nullptr         ? "ca-file"
+                            : options->namespaces_text != nullptr ? "namespaces"
+                            : options->family != nullptr          ? "family"
+                                                                  : nullptr;
+        return given != nullptr
                    ? rf_error_set(err, -EINVAL, "option -kubernetes-%s needs -kubernetes", given)
                    : 0;
     }
@@ -145,25 +146,25 @@ int rf_kubernetes_options_apply(struct rf_kubernetes_options *options, struct rf
     if (code < 0) {
         return rf_error_prefix(err, code, "option -kubernetes");
     }
-    if (options->family != NULL) {
+    if (options->family != nullptr) {
         options->is_ipv6 = strcmp(options->family, "ipv6") == 0;
     }
-    code = options->namespaces_text != NULL ? set_namespaces(options, err) : 0;
+    code = options->namespaces_text != nullptr ? set_namespaces(options, err) : 0;
     return code < 0 ? rf_error_prefix(err, code, "option -kubernetes-namespaces") : 0;
 }
 
 int rf_kubernetes_read_token(const struct rf_kubernetes_options *options,
                              struct rf_slice *ret_token, struct rf_error *err)
 {
-    *ret_token = (struct rf_slice){0};
-    if (options->token_file == NULL) {
+    *ret_token = (struct rf_slice){};
+    if (options->token_file == nullptr) {
         return 0;
     }
     struct rf_slice token;
     int code = rf_text_file_read(options->token_file, TOKEN_SIZE_MAX, &token, err);
     if (code == 0) {
         char *text = (char *)token.data;
-        while (token.size > 0 && strchr(" \t\r\n", text[token.size - 1]) != NULL) {
+        while (token.size > 0 && strchr(" \t\r\n", text[token.size - 1]) != nullptr) {
             text[--token.size] = '\0';
         }
         if (is_visible(token, "")) {
@@ -181,7 +182,7 @@ static int check_ca(const char *path, struct rf_error *err)
     struct rf_slice contents;
     int code = rf_pem_file_read(path, &contents, err);
     if (code == 0) {
-        if (strstr((const char *)contents.data, "CERTIFICATE-----") == NULL) {
+        if (strstr((const char *)contents.data, "CERTIFICATE-----") == nullptr) {
             code = rf_error_set(err, -EINVAL, "expected certificates in PEM format");
         }
         rf_text_file_free(contents);
@@ -191,7 +192,7 @@ static int check_ca(const char *path, struct rf_error *err)
 
 int rf_kubernetes_options_check(const struct rf_kubernetes_options *options, struct rf_error *err)
 {
-    if (options->server == NULL) {
+    if (options->server == nullptr) {
         return 0;
     }
     struct rf_slice token;
@@ -200,7 +201,7 @@ int rf_kubernetes_options_check(const struct rf_kubernetes_options *options, str
     if (code < 0) {
         return code;
     }
-    code = options->ca_file != NULL ? check_ca(options->ca_file, err) : 0;
+    code = options->ca_file != nullptr ? check_ca(options->ca_file, err) : 0;
     if (code < 0) {
         return code;
     }

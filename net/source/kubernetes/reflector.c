@@ -84,7 +84,7 @@ struct rf_reflector {
 struct rf_reflector *rf_reflector_new(struct rf_kubernetes_context *context, const char *namespace)
 {
     struct rf_reflector *reflector = calloc(1, sizeof(*reflector));
-    if (reflector != NULL) {
+    if (reflector != nullptr) {
         reflector->context = reflector->groups.context = context;
         reflector->namespace = namespace;
         reflector->random.state = context->seed;
@@ -109,7 +109,7 @@ static void free_body(struct rf_reflector *reflector, struct channel *channel)
 {
     reflector->context->size -= channel->capacity;
     free(channel->body);
-    channel->body = NULL;
+    channel->body = nullptr;
     channel->size = channel->capacity = 0;
 }
 
@@ -121,7 +121,7 @@ static struct rf_endpoint_slice *take_listed(struct channel *channel)
 
 static void forget_list(struct rf_reflector *reflector, struct channel *channel)
 {
-    for (struct rf_endpoint_slice *slice; (slice = take_listed(channel)) != NULL;) {
+    for (struct rf_endpoint_slice *slice; (slice = take_listed(channel)) != nullptr;) {
         rf_endpoint_slice_free(reflector->context, slice);
     }
     channel->pages_count = 0;
@@ -130,7 +130,7 @@ static void forget_list(struct rf_reflector *reflector, struct channel *channel)
 
 void rf_reflector_free(struct rf_reflector *reflector)
 {
-    if (reflector != NULL) {
+    if (reflector != nullptr) {
         for (size_t i = 0; i < RF_REFLECTOR_CHANNELS_COUNT; i++) {
             forget_list(reflector, &reflector->channels[i]);
             free_body(reflector, &reflector->channels[i]);
@@ -151,8 +151,8 @@ static void format_request(const struct rf_reflector *reflector, enum rf_reflect
     const struct resource *resource = &resources[channel->kind];
     const size_t used =
         (size_t)snprintf(request->path, sizeof(request->path), "%s%s%s/%s?labelSelector=%s&",
-                         resource->api, namespace != NULL ? "/namespaces/" : "",
-                         namespace != NULL ? namespace : "", resource->name, resource->selector);
+                         resource->api, namespace != nullptr ? "/namespaces/" : "",
+                         namespace != nullptr ? namespace : "", resource->name, resource->selector);
     char *rest = request->path + used;
     const size_t size = sizeof(request->path) - used;
     if (which == RF_REFLECTOR_PROBE) {
@@ -223,8 +223,8 @@ static int fail_status(long long status, const char *message, struct rf_error *e
                             "status 410: the resourceVersion keeps expiring; check the API server");
     default:
         return rf_error_set(err, -EIO, "status %lld%s%s: check -kubernetes and the API server",
-                            status, message != NULL ? " " : "",
-                            message != NULL ? RF_QUOTED(message) : "");
+                            status, message != nullptr ? " " : "",
+                            message != nullptr ? RF_QUOTED(message) : "");
     }
 }
 
@@ -254,7 +254,7 @@ static int append(struct rf_reflector *reflector, struct channel *channel, struc
             return code;
         }
         char *body = realloc(channel->body, capacity);
-        if (body == NULL) {
+        if (body == nullptr) {
             reflector->context->size -= capacity - channel->capacity;
             return rf_error_set(err, -ENOMEM, "out of memory");
         }
@@ -269,7 +269,7 @@ static int append(struct rf_reflector *reflector, struct channel *channel, struc
 /* Consumes the body. Returns NULL unless it is JSON. Annotations may contain any character. */
 static json_t *take_json(struct channel *channel)
 {
-    json_t *json = json_loadb(channel->body, channel->size, JSON_ALLOW_NUL, NULL);
+    json_t *json = json_loadb(channel->body, channel->size, JSON_ALLOW_NUL, nullptr);
     channel->size = 0;
     return json;
 }
@@ -287,7 +287,7 @@ static int read_object(struct rf_reflector *reflector, const struct channel *cha
     const struct rf_endpoint_slice *service =
         channel->kind == RF_KUBERNETES_CUSTOM_SLICES
             ? rf_kubernetes_groups_find_service(&reflector->groups, object)
-            : NULL;
+            : nullptr;
     return rf_endpoint_slice_new(reflector->context, channel->kind, object, service,
                                  reflector->namespace, ret_slice, err);
 }
@@ -298,10 +298,10 @@ static int apply_change(struct rf_reflector *reflector, struct channel *channel,
 {
     struct rf_endpoint_slice *slice;
     int code = read_object(reflector, channel, object, &slice, err);
-    if (slice != NULL && is_deleted) {
+    if (slice != nullptr && is_deleted) {
         rf_kubernetes_groups_remove(&reflector->groups, slice, now_ns);
         rf_endpoint_slice_free(reflector->context, slice);
-    } else if (slice != NULL) {
+    } else if (slice != nullptr) {
         code = rf_kubernetes_groups_put(&reflector->groups, slice, now_ns, err);
     }
     if (code < 0) {
@@ -339,10 +339,10 @@ static int receive_events(struct rf_reflector *reflector, struct channel *channe
     int code = 0;
     while (code == 0 && bytes.size > 0) {
         const uint8_t *newline = memchr(bytes.data, '\n', bytes.size);
-        const size_t size = newline != NULL ? (size_t)(newline - bytes.data) + 1 : bytes.size;
+        const size_t size = newline != nullptr ? (size_t)(newline - bytes.data) + 1 : bytes.size;
         code = append(reflector, channel, rf_slice(bytes.data, size), RF_REFLECTOR_EVENT_SIZE_MAX,
                       err);
-        if (code == 0 && newline != NULL) {
+        if (code == 0 && newline != nullptr) {
             json_t *event = take_json(channel);
             code = apply_event(reflector, channel, event, now_ns, err);
             json_decref(event);
@@ -382,7 +382,7 @@ static int read_continue(struct channel *channel, const json_t *page, struct rf_
 {
     const json_t *token = json_object_get(json_object_get(page, "metadata"), "continue");
     const size_t size = json_string_length(token);
-    if (size > CONTINUE_SIZE_MAX || (token != NULL && !json_is_string(token))) {
+    if (size > CONTINUE_SIZE_MAX || (token != nullptr && !json_is_string(token))) {
         return fail_malformed("a page of a list", err);
     }
     if (size > 0 && ++channel->pages_count == PAGES_MAX) {
@@ -402,7 +402,7 @@ static int apply_list(struct rf_reflector *reflector, struct channel *channel, u
 {
     rf_kubernetes_groups_mark(&reflector->groups);
     int code = 0;
-    for (struct rf_endpoint_slice *slice; code == 0 && (slice = take_listed(channel)) != NULL;) {
+    for (struct rf_endpoint_slice *slice; code == 0 && (slice = take_listed(channel)) != nullptr;) {
         code = rf_kubernetes_groups_put(&reflector->groups, slice, now_ns, err);
     }
     if (code == 0) {
@@ -436,7 +436,7 @@ static int end_page(struct rf_reflector *reflector, struct channel *channel, uin
     for (size_t i = 0; code == 0 && i < json_array_size(items); i++) {
         struct rf_endpoint_slice *slice;
         code = read_object(reflector, channel, json_array_get(items, i), &slice, err);
-        if (slice != NULL) {
+        if (slice != nullptr) {
             rf_list_append(&channel->listed, &slice->link);
         }
     }
@@ -521,10 +521,10 @@ static int end_response(struct rf_reflector *reflector, struct channel *channel,
         *err = channel->cancelled;
         return err->code;
     }
-    if (status != STATUS_OK && (status != 0 || error == NULL)) {
-        return fail_status(status, NULL, err);
+    if (status != STATUS_OK && (status != 0 || error == nullptr)) {
+        return fail_status(status, nullptr, err);
     }
-    if (error != NULL) {
+    if (error != nullptr) {
         return rf_error_set(err, -EIO, "%s", error);
     }
     if (channel == &reflector->channels[RF_REFLECTOR_PROBE]) {
@@ -540,7 +540,7 @@ void rf_reflector_end(struct rf_reflector *reflector, enum rf_reflector_channel 
     struct channel *channel = &reflector->channels[which];
     RF_ASSERT(channel->is_running);
     channel->is_running = false;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (which == RF_REFLECTOR_PROBE && reflector->probed_version == 0) {
         /* A later list has overtaken it. */
     } else if (end_response(reflector, channel, status, error, now_ns, &err) < 0) {
@@ -583,9 +583,9 @@ struct rf_reflector_status rf_reflector_status(const struct rf_reflector *reflec
     struct rf_reflector_status status = {.has_listed = reflector->confirmed_ns != 0,
                                          .confirmed_ns = reflector->confirmed_ns,
                                          .version = reflector->channels[RF_REFLECTOR_DATA].version};
-    for (size_t i = 0; status.failure == NULL && i < RF_REFLECTOR_CHANNELS_COUNT; i++) {
+    for (size_t i = 0; status.failure == nullptr && i < RF_REFLECTOR_CHANNELS_COUNT; i++) {
         const struct rf_error *failure = &reflector->channels[i].failure;
-        status.failure = failure->code != 0 ? failure->text : NULL;
+        status.failure = failure->code != 0 ? failure->text : nullptr;
     }
     return status;
 }

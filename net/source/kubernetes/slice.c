@@ -37,7 +37,7 @@ static const char *text_of(const json_t *value)
     const size_t size = json_string_length(value);
     return size > 0 && size < TEXT_SIZE && strlen(text) == size && rf_text_is_printable(text)
                ? text
-               : NULL;
+               : nullptr;
 }
 
 const char *rf_kubernetes_text(const json_t *object, const char *name)
@@ -48,9 +48,9 @@ const char *rf_kubernetes_text(const json_t *object, const char *name)
 uint64_t rf_kubernetes_version(const json_t *object)
 {
     const char *text = rf_kubernetes_text(json_object_get(object, "metadata"), "resourceVersion");
-    const size_t digits = text != NULL ? strspn(text, "0123456789") : 0;
+    const size_t digits = text != nullptr ? strspn(text, "0123456789") : 0;
     return digits > 0 && digits <= VERSION_DIGITS_MAX && text[digits] == '\0'
-               ? strtoull(text, NULL, 10)
+               ? strtoull(text, nullptr, 10)
                : 0;
 }
 
@@ -82,7 +82,7 @@ static void skip(const struct draft *draft, const char *reason)
 /* The API server writes null for an empty array. */
 static bool is_array_or_absent(const json_t *value)
 {
-    return value == NULL || json_is_null(value) || json_is_array(value);
+    return value == nullptr || json_is_null(value) || json_is_array(value);
 }
 
 /* A sum, because the order of the ports varies. */
@@ -105,11 +105,11 @@ static uint64_t hash_ports(const json_t *ports)
 /* `name` may be NULL. Returns 0 if there is no such port. */
 static uint16_t find_port(const json_t *ports, const char *name)
 {
-    const bool takes_any = name == NULL && json_array_size(ports) == 1;
+    const bool takes_any = name == nullptr && json_array_size(ports) == 1;
     for (size_t i = 0; i < json_array_size(ports); i++) {
         const json_t *port = json_array_get(ports, i);
         if (takes_any || rf_text_is_equal(rf_kubernetes_text(port, "name"),
-                                          name != NULL ? name : DEFAULT_PORT_NAME)) {
+                                          name != nullptr ? name : DEFAULT_PORT_NAME)) {
             const json_int_t number = json_integer_value(json_object_get(port, "port"));
             return number > 0 && number <= UINT16_MAX ? (uint16_t)number : 0;
         }
@@ -161,23 +161,23 @@ static void read_labels(struct draft *draft, const json_t *labels)
     report_unknown_label(draft, labels);
     const char *weight = rf_kubernetes_text(labels, "regfast/weight");
     head->weight = RF_REPLICAS_DEFAULT;
-    head->has_weight = weight != NULL && rf_member_parse_number(weight, &head->weight);
-    if (weight != NULL && !head->has_weight) {
+    head->has_weight = weight != nullptr && rf_member_parse_number(weight, &head->weight);
+    if (weight != nullptr && !head->has_weight) {
         skip(draft, "the label regfast/weight is ignored: expected a number");
     }
 
     /* The value of a label cannot contain a colon. The reconciler validates the result. */
     const char *placement = rf_kubernetes_text(labels, "regfast/placement");
-    if (placement != NULL) {
+    if (placement != nullptr) {
         head->placement = memcpy(draft->placement, placement, strlen(placement) + 1);
-        for (char *dash = draft->placement; (dash = strchr(dash, '-')) != NULL;) {
+        for (char *dash = draft->placement; (dash = strchr(dash, '-')) != nullptr;) {
             *dash = ':';
         }
     }
 
     const char *keep = rf_kubernetes_text(labels, "regfast/keep-unready");
     head->keeps_unready = rf_text_is_equal(keep, "true");
-    if (keep != NULL && !head->keeps_unready && strcmp(keep, "false") != 0) {
+    if (keep != nullptr && !head->keeps_unready && strcmp(keep, "false") != 0) {
         skip(draft, "the label regfast/keep-unready is ignored: expected true or false");
     }
 }
@@ -210,12 +210,12 @@ static void read_head(struct draft *draft, const json_t *object, const json_t *l
     const char *family = rf_kubernetes_text(object, "addressType");
     const char *group = rf_kubernetes_text(labels, RF_KUBERNETES_GROUP_LABEL);
     head->version = rf_kubernetes_version(object);
-    if (group == NULL || strlen(group) > LABEL_SIZE_MAX) {
+    if (group == nullptr || strlen(group) > LABEL_SIZE_MAX) {
         skip(draft, "the label " RF_KUBERNETES_GROUP_LABEL " needs a name of 1..63 characters");
         return;
     }
-    if (head->version == 0 || (family == NULL && !is_service) || !is_array_or_absent(endpoints) ||
-        !is_array_or_absent(ports)) {
+    if (head->version == 0 || (family == nullptr && !is_service) ||
+        !is_array_or_absent(endpoints) || !is_array_or_absent(ports)) {
         skip(draft, "its resourceVersion, addressType, endpoints or ports are malformed");
         return;
     }
@@ -247,7 +247,7 @@ static void read_head(struct draft *draft, const json_t *object, const json_t *l
         skip(draft, RF_KUBERNETES_NO_PORT);
         return;
     }
-    if (port_name == NULL && find_port(ports, DEFAULT_PORT_NAME) == 0) {
+    if (port_name == nullptr && find_port(ports, DEFAULT_PORT_NAME) == 0) {
         head->assumed_port = hash_only_port(ports);
     }
     draft->endpoints = endpoints;
@@ -263,13 +263,13 @@ static const char *format_meta(const json_t *object, struct endpoint_texts *text
     const char *node = rf_kubernetes_text(object, "nodeName");
     const char *zone = rf_kubernetes_text(object, "zone");
     size_t size = 0;
-    if (node != NULL) {
+    if (node != nullptr) {
         size = (size_t)snprintf(texts->meta, sizeof(texts->meta), "node=%s\n", node);
     }
-    if (zone != NULL) {
+    if (zone != nullptr) {
         size += (size_t)snprintf(texts->meta + size, sizeof(texts->meta) - size, "zone=%s\n", zone);
     }
-    return size > 0 ? texts->meta : NULL;
+    return size > 0 ? texts->meta : nullptr;
 }
 
 /* With publishNotReadyAddresses, `ready` is always true. An absent condition means serving. */
@@ -303,13 +303,13 @@ static bool read_endpoint(const struct draft *draft, size_t index, struct endpoi
 {
     const json_t *object = json_array_get(draft->endpoints, index);
     const char *host = text_of(json_array_get(json_object_get(object, "addresses"), 0));
-    if (host == NULL || !format_addr(draft, host, texts->addr)) {
+    if (host == nullptr || !format_addr(draft, host, texts->addr)) {
         return false;
     }
     const char *pod = rf_kubernetes_text(json_object_get(object, "targetRef"), "name");
     const json_t *conditions = json_object_get(object, "conditions");
     *ret_endpoint = (struct rf_endpoint){
-        .id = pod != NULL ? pod : texts->addr,
+        .id = pod != nullptr ? pod : texts->addr,
         .addr = texts->addr,
         .meta = format_meta(object, texts),
         .is_terminating = json_is_true(json_object_get(conditions, "terminating")),
@@ -350,7 +350,7 @@ static void fill(const struct draft *draft, struct rf_endpoint_slice *slice)
     slice->placement = rf_text_put(&at, slice->placement);
     slice->labels = rf_text_put(&at, slice->labels);
     slice->problem = rf_text_put(&at, slice->problem);
-    slice->why_empty = slice->why_empty != NULL ? slice->why_empty : slice->problem;
+    slice->why_empty = slice->why_empty != nullptr ? slice->why_empty : slice->problem;
     struct rf_endpoint *next = slice->endpoints;
     for (size_t i = 0; i < json_array_size(draft->endpoints); i++) {
         struct endpoint_texts texts;
@@ -373,7 +373,7 @@ static int allocate(const struct draft *draft, struct rf_endpoint_slice **ret_sl
         return code;
     }
     *ret_slice = malloc(draft->head->size);
-    if (*ret_slice == NULL) {
+    if (*ret_slice == nullptr) {
         draft->context->size -= draft->head->size;
         return rf_error_set(err, -ENOMEM, "out of memory");
     }
@@ -386,13 +386,13 @@ int rf_endpoint_slice_new(struct rf_kubernetes_context *context, enum rf_kuberne
                           const char *namespace, struct rf_endpoint_slice **ret_slice,
                           struct rf_error *err)
 {
-    *ret_slice = NULL;
+    *ret_slice = nullptr;
     const json_t *metadata = json_object_get(object, "metadata");
     const char *name = rf_kubernetes_text(metadata, "name");
     const char *found = rf_kubernetes_text(metadata, "namespace");
-    if (name == NULL || found == NULL || !rf_kubernetes_is_namespace(found) ||
-        (namespace != NULL && strcmp(found, namespace) != 0)) {
-        context->skip(context, name != NULL ? name : "EndpointSlice",
+    if (name == nullptr || found == nullptr || !rf_kubernetes_is_namespace(found) ||
+        (namespace != nullptr && strcmp(found, namespace) != 0)) {
+        context->skip(context, name != nullptr ? name : "EndpointSlice",
                       "its name or namespace is missing or unexpected");
         return 0;
     }
@@ -400,20 +400,21 @@ int rf_endpoint_slice_new(struct rf_kubernetes_context *context, enum rf_kuberne
     const json_t *labels = json_object_get(metadata, "labels");
     const char *owner = is_service ? name : rf_kubernetes_text(labels, RF_KUBERNETES_SERVICE_LABEL);
     struct rf_endpoint_slice head = {
-        .kind = kind, .group = "", .service = owner != NULL ? owner : ""};
+        .kind = kind, .group = "", .service = owner != nullptr ? owner : ""};
     struct draft draft = {.context = context, .head = &head};
     (void)snprintf(draft.key, sizeof(draft.key), is_service ? RF_KUBERNETES_SERVICE_KEY : "%s/%s",
                    found, name);
     head.key = draft.key;
 
-    char *own = is_service ? json_dumps(labels, JSON_COMPACT) : NULL;
-    json_t *inherited = service != NULL ? json_loads(service->labels, JSON_ALLOW_NUL, NULL) : NULL;
+    char *own = is_service ? json_dumps(labels, JSON_COMPACT) : nullptr;
+    json_t *inherited =
+        service != nullptr ? json_loads(service->labels, JSON_ALLOW_NUL, nullptr) : nullptr;
     head.labels = own;
-    if (kind != RF_KUBERNETES_CUSTOM_SLICES || service != NULL) {
-        read_head(&draft, object, service != NULL ? inherited : labels, found);
+    if (kind != RF_KUBERNETES_CUSTOM_SLICES || service != nullptr) {
+        read_head(&draft, object, service != nullptr ? inherited : labels, found);
     }
-    const bool lacks_memory =
-        is_service ? own == NULL && json_is_object(labels) : service != NULL && inherited == NULL;
+    const bool lacks_memory = is_service ? own == nullptr && json_is_object(labels)
+                                         : service != nullptr && inherited == nullptr;
     const int code = lacks_memory ? rf_error_set(err, -ENOMEM, "out of memory")
                                   : allocate(&draft, ret_slice, err);
     json_decref(inherited);
@@ -423,7 +424,7 @@ int rf_endpoint_slice_new(struct rf_kubernetes_context *context, enum rf_kuberne
 
 void rf_endpoint_slice_free(struct rf_kubernetes_context *context, struct rf_endpoint_slice *slice)
 {
-    if (slice != NULL) {
+    if (slice != nullptr) {
         context->size -= slice->size;
         free(slice);
     }

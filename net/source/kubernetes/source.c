@@ -148,7 +148,7 @@ static void run_transfers(struct rf_kubernetes_source *source)
         struct rf_error err;
         if (http->is_done) {
             end_transfer(&source->transfers[i],
-                         http->result == CURLE_OK ? NULL : explain(http, &err));
+                         http->result == CURLE_OK ? nullptr : explain(http, &err));
         }
     }
 }
@@ -160,7 +160,7 @@ static uint64_t run_reflectors(struct rf_kubernetes_source *source)
     for (size_t i = 0; i < source->count * RF_REFLECTOR_CHANNELS_COUNT; i++) {
         struct transfer *transfer = &source->transfers[i];
         if (rf_reflector_is_cancelled(transfer->reflector, transfer->channel)) {
-            end_transfer(transfer, NULL);
+            end_transfer(transfer, nullptr);
         }
         struct rf_reflector_request request;
         struct rf_error err;
@@ -216,7 +216,7 @@ static bool report_freshness(struct rf_kubernetes_source *source)
             rf_mirror_confirm_namespace(source->mirror, i, status.confirmed_ns);
         }
         has_listed |= status.has_listed;
-        is_pending |= !status.has_listed && status.failure == NULL;
+        is_pending |= !status.has_listed && status.failure == nullptr;
         confirmed_ns =
             rf_earlier(confirmed_ns, status.has_listed ? status.confirmed_ns : source->started_ns);
         version = status.version > version ? status.version : version;
@@ -237,14 +237,14 @@ static void report(struct rf_kubernetes_source *source)
     }
     for (size_t i = 0; i < source->count; i++) {
         const char *text = rf_reflector_status(source->reflectors[i]).failure;
-        if (text == NULL) {
+        if (text == nullptr) {
             continue;
         }
         const char *namespace = source->options->namespaces[i];
         struct rf_error failure;
         (void)rf_error_set(&failure, -EIO, "%s%s at %s: %s",
-                           namespace != NULL ? "namespace " : "all namespaces",
-                           namespace != NULL ? namespace : "", source->options->url, text);
+                           namespace != nullptr ? "namespace " : "all namespaces",
+                           namespace != nullptr ? namespace : "", source->options->url, text);
         if (strcmp(failure.text, source->failure.text) != 0) {
             source->failure = failure;
             rf_mirror_fail(source->mirror, failure.text);
@@ -267,7 +267,7 @@ static void *run(void *context)
         report(source);
         rf_transfers_wait(source->multi, &stop, 1, next_ns);
     }
-    return NULL;
+    return nullptr;
 }
 
 static int open_mirror(struct rf_kubernetes_source *source, int data_dir_fd,
@@ -342,7 +342,7 @@ static void free_source(void *state)
 {
     struct rf_kubernetes_source *source = state;
     rf_loop_close(&source->loop);
-    if (source->multi != NULL) {
+    if (source->multi != nullptr) {
         for (size_t i = 0; i < source->count * RF_REFLECTOR_CHANNELS_COUNT; i++) {
             rf_transfer_close(&source->transfers[i].http);
         }
@@ -360,7 +360,7 @@ static unsigned count_fds(const void *untyped)
 {
     const struct rf_kubernetes_options *options = untyped;
     const size_t requests = reflectors_count(options) * RF_REFLECTOR_CHANNELS_COUNT;
-    return options->server != NULL ? (unsigned)(FDS_OF_SOURCE + requests * FDS_OF_REQUEST) : 0;
+    return options->server != nullptr ? (unsigned)(FDS_OF_SOURCE + requests * FDS_OF_REQUEST) : 0;
 }
 
 const struct rf_driver rf_kubernetes_driver = {

@@ -59,7 +59,7 @@ static bool set_member(struct rf_map *members, const char *group, const char *id
                        const struct rf_member *record)
 {
     struct saved_member *member = rf_map_get(members, sizeof(*member), id, group);
-    if (member == NULL) {
+    if (member == nullptr) {
         return false;
     }
     rf_record_release(member->record);
@@ -71,13 +71,13 @@ static bool set_member(struct rf_map *members, const char *group, const char *id
 static bool load_member(struct rf_saved_state *state, const RfPeer__Record *saved)
 {
     const struct rf_member member = rf_lease_fields_decode(saved).member;
-    if (member.addr == NULL || member.ttl_s > RF_LEASE_TTL_S_MAX) {
-        return set_member(&state->batch, member.group, member.id, NULL);
+    if (member.addr == nullptr || member.ttl_s > RF_LEASE_TTL_S_MAX) {
+        return set_member(&state->batch, member.group, member.id, nullptr);
     }
     const struct rf_lease lease = {.member = member};
     const struct rf_member *record = rf_record_new_of(rf_lease_fields, &lease, sizeof(lease));
     const bool is_set =
-        record != NULL && set_member(&state->batch, member.group, member.id, record);
+        record != nullptr && set_member(&state->batch, member.group, member.id, record);
     rf_record_release(record);
     return is_set;
 }
@@ -87,10 +87,10 @@ static bool end_batch(struct rf_saved_state *state, uint64_t saved_ms)
     RF_MAP_EACH(member, &state->batch, struct saved_member) {
         const struct rf_map_key *key = &member->key;
         struct saved_member *old = rf_map_find(&state->members, key->name, key->group);
-        if (old != NULL) {
+        if (old != nullptr) {
             delete_member(&state->members, old);
         }
-        if (member->record != NULL &&
+        if (member->record != nullptr &&
             !set_member(&state->members, key->group, key->name, member->record)) {
             return false;
         }
@@ -120,11 +120,11 @@ static bool load(void *context, const void *message)
             (uint32_t)rf_earlier(entry->size_estimate, RF_LEASES_SIZE_MAX);
         return true;
     }
-    if (entry->member != NULL) {
+    if (entry->member != nullptr) {
         return load_member(state, entry->member);
     }
-    if (entry->removed != NULL) {
-        return set_member(&state->batch, entry->removed->group, entry->removed->id, NULL);
+    if (entry->removed != nullptr) {
+        return set_member(&state->batch, entry->removed->group, entry->removed->id, nullptr);
     }
     if (entry->saved_ms != 0 || is_end_without_time(entry)) {
         return end_batch(state, entry->saved_ms);
@@ -157,13 +157,13 @@ static bool on_loaded(void *context)
 static struct rf_leases *restore(const struct rf_leases_config *config, struct rf_map *members)
 {
     struct rf_leases *leases = rf_leases_new(config, rf_lease_time_now());
-    if (leases == NULL) {
-        return NULL;
+    if (leases == nullptr) {
+        return nullptr;
     }
     RF_MAP_EACH(member, members, struct saved_member) {
         if (rf_leases_restore(leases, (const struct rf_lease *)member->record) < 0) {
             rf_leases_free(leases);
-            return NULL;
+            return nullptr;
         }
         delete_member(members, member);
     }
@@ -186,19 +186,19 @@ static void clear(struct rf_unsaved_list *list)
         rf_record_release(list->items[i].record);
     }
     free(list->items);
-    *list = (struct rf_unsaved_list){0};
+    *list = (struct rf_unsaved_list){};
 }
 
 static bool is_saved(const struct rf_group *group)
 {
-    return group != NULL && !rf_source_is_external(group->source) &&
+    return group != nullptr && !rf_source_is_external(group->source) &&
            strcmp(group->name, RF_REGISTRY_GROUP) != 0;
 }
 
 /* The imported members of a shared group have a file of their own. */
 static bool belongs_in_file(const struct rf_member *member)
 {
-    return member != NULL && rf_member_state_is_running(member->state) &&
+    return member != nullptr && rf_member_state_is_running(member->state) &&
            !rf_source_is_external(member->source);
 }
 
@@ -210,13 +210,13 @@ static bool list_member(struct rf_unsaved_list *list, const struct rf_catalog *c
     if (!RF_GROW(list->items, list->count, list->capacity)) {
         return false;
     }
-    const struct rf_placement_spec spec = group != NULL ? group->spec : catalog->default_spec;
+    const struct rf_placement_spec spec = group != nullptr ? group->spec : catalog->default_spec;
     list->items[list->count++] = (struct rf_unsaved_member){
         .record = rf_record_retain(record),
         .version = catalog->version,
         .spec = spec,
         .has_spec = rf_placement_spec_compare(spec, catalog->default_spec) != 0,
-        .is_removed = group == NULL};
+        .is_removed = group == nullptr};
     list->size += sizeof(list->items[0]) + rf_record_size(record);
     return true;
 }
@@ -224,9 +224,9 @@ static bool list_member(struct rf_unsaved_list *list, const struct rf_catalog *c
 static bool list_group(struct rf_unsaved_list *list, const struct rf_catalog *catalog,
                        const struct rf_group *group, bool is_removed)
 {
-    RF_TREE_EACH(struct rf_member, member, is_saved(group) ? group->members : NULL) {
+    RF_TREE_EACH(struct rf_member, member, is_saved(group) ? group->members : nullptr) {
         if (belongs_in_file(member) &&
-            !list_member(list, catalog, is_removed ? NULL : group, member)) {
+            !list_member(list, catalog, is_removed ? nullptr : group, member)) {
             return false;
         }
     }
@@ -248,7 +248,7 @@ static bool list_changes(struct rf_unsaved_list *list, const struct rf_catalog *
         if (belongs_in_file(member->after)) {
             is_listed = list_member(list, catalog, group->after, member->after);
         } else if (belongs_in_file(member->before)) {
-            is_listed = list_member(list, catalog, NULL, member->before);
+            is_listed = list_member(list, catalog, nullptr, member->before);
         }
     }
     return is_listed;
@@ -262,7 +262,7 @@ void rf_ring_snapshot_add(struct rf_ring_snapshot *snapshot, const struct rf_cat
         snapshot->needs_all = !list_changes(&snapshot->queue, diff->after, &diff->groups[i]) ||
                               snapshot->queue.size > QUEUE_SIZE_MAX;
     }
-    if (snapshot->needs_all || snapshot->file == NULL) {
+    if (snapshot->needs_all || snapshot->file == nullptr) {
         clear(&snapshot->queue);
     }
     if (snapshot->needs_all || snapshot->queue.count > 0) {
@@ -310,13 +310,13 @@ static void encode_member(const struct rf_unsaved_member *item, struct rf_log_ou
     struct rf_lease lease = {.member = *item->record};
     lease.member.has_weight = true; /* the weight is resolved */
     lease.member.placement =
-        item->has_spec ? rf_placement_spec_format(item->spec, spec_text) : NULL;
+        item->has_spec ? rf_placement_spec_format(item->spec, spec_text) : nullptr;
     /* A running member is either alive or draining, and both are saved as alive. After a restart,
      * the reconciler recognizes a draining member by its weight of 0. */
     lease.member.state = RF_MEMBER_ALIVE;
     if (lease.member.reason == RF_REASON_DRAINED) { /* drains.log has the mark and its reason */
         lease.member.reason = RF_REASON_DRAINING;
-        lease.member.output = NULL;
+        lease.member.output = nullptr;
     }
     RfPeer__Record record = rf_lease_fields_encode(&lease);
     RfPeer__Snapshot entry = RF_PEER__SNAPSHOT__INIT;
@@ -397,7 +397,7 @@ static void encode(void *context, uint64_t *version, struct rf_log_output *out)
     out->is_all |= read_settings(snapshot, &settings);
     (void)pthread_mutex_lock(&snapshot->lock);
     struct rf_unsaved_list list = snapshot->queue;
-    snapshot->queue = (struct rf_unsaved_list){0};
+    snapshot->queue = (struct rf_unsaved_list){};
     out->is_all |= snapshot->needs_all;
     snapshot->needs_all = false;
     (void)pthread_mutex_unlock(&snapshot->lock);
@@ -437,13 +437,13 @@ int rf_ring_snapshot_open(struct rf_ring_snapshot *snapshot, struct rf_lease_sha
                                             .on_loaded = on_loaded,
                                             .encode = encode,
                                             .context = snapshot};
-    struct rf_saved_state state = {0};
+    struct rf_saved_state state = {};
     snapshot->shared = shared;
     snapshot->needs_all = true;
     snapshot->loaded = &state;
-    (void)pthread_mutex_init(&snapshot->lock, NULL); /* cannot fail without attributes */
+    (void)pthread_mutex_init(&snapshot->lock, nullptr); /* cannot fail without attributes */
     struct rf_leases_config restored = *config;
-    struct stat status = {0};
+    struct stat status = {};
     const bool has_file = dir_fd >= 0 && fstatat(dir_fd, FILE_NAME, &status, 0) == 0;
     int code = dir_fd >= 0 ? rf_log_file_open(&file, &snapshot->file, err) : 0;
     if (code < 0) {
@@ -463,12 +463,12 @@ int rf_ring_snapshot_open(struct rf_ring_snapshot *snapshot, struct rf_lease_sha
                "starting without the last ring and the cluster size\"");
     }
     shared->leases = restore(&restored, &state.members);
-    if (shared->leases == NULL) {
+    if (shared->leases == nullptr) {
         code = rf_error_set(err, -ENOMEM, "leases: out of memory");
     }
 
 done:
-    snapshot->loaded = NULL;
+    snapshot->loaded = nullptr;
     free_members(&state.batch);
     free_members(&state.members);
     rf_trim_memory();
@@ -478,11 +478,11 @@ done:
 void rf_ring_snapshot_close(struct rf_ring_snapshot *snapshot)
 {
     struct rf_log_file *file = snapshot->file;
-    if (file == NULL) {
+    if (file == nullptr) {
         return;
     }
     (void)pthread_mutex_lock(&snapshot->lock);
-    snapshot->file = NULL;
+    snapshot->file = nullptr;
     snapshot->needs_all = true;
     clear(&snapshot->queue);
     (void)pthread_mutex_unlock(&snapshot->lock);

@@ -81,7 +81,7 @@ static void release_event(struct rf_lease_source *self)
     }
     if (self->members_capacity > 2 * (size_t)EVENT_MEMBERS_MAX) { /* after a snapshot */
         free((void *)self->members);
-        self->members = NULL;
+        self->members = nullptr;
         self->members_capacity = 0;
     }
     self->has_lost_member = false;
@@ -90,7 +90,7 @@ static void release_event(struct rf_lease_source *self)
 /* Returns a reference, or NULL if out of memory. */
 static const struct rf_member *record_of(const struct rf_lease_view *view)
 {
-    if (view->lease == NULL) {
+    if (view->lease == nullptr) {
         return rf_record_new(&view->member);
     }
     return rf_record_derive(&view->lease->member, &view->member);
@@ -101,8 +101,8 @@ static void add_to_event(void *context, const struct rf_lease_view *view)
     struct rf_lease_source *self = context;
     const struct rf_member *record =
         RF_GROW(self->members, self->members_count, self->members_capacity) ? record_of(view)
-                                                                            : NULL;
-    if (record == NULL) {
+                                                                            : nullptr;
+    if (record == nullptr) {
         self->has_lost_member = true;
         return;
     }
@@ -167,12 +167,12 @@ static bool copy_mark(void *context, const struct rf_mark_record *record)
 static bool take_mark(struct rf_lease_source *self, const struct rf_leases *leases,
                       struct rf_source_event *ret_event)
 {
-    self->mark.id = NULL;
+    self->mark.id = nullptr;
     rf_leases_visit_marks(leases, &self->drains_version, copy_mark, self);
-    if (self->mark.id != NULL) {
+    if (self->mark.id != nullptr) {
         *ret_event = (struct rf_source_event){.kind = RF_SOURCE_MARK, .mark = self->mark};
     }
-    return self->mark.id != NULL;
+    return self->mark.id != nullptr;
 }
 
 /* Sets *ret_event to the next batch of changed members. Returns false if no member has changed. */
@@ -183,12 +183,12 @@ static bool take_changes(struct rf_lease_source *self, struct rf_leases *leases,
     if (!rf_leases_peek_change(leases, &view)) {
         return false;
     }
-    const bool is_listed = view.lease != NULL;
+    const bool is_listed = view.lease != nullptr;
     do {
         add_to_event(self, &view);
         rf_leases_consume_change(leases);
     } while (self->members_count < EVENT_MEMBERS_MAX && rf_leases_peek_change(leases, &view) &&
-             (view.lease != NULL) == is_listed);
+             (view.lease != nullptr) == is_listed);
     *ret_event = (struct rf_source_event){.kind = is_listed ? RF_SOURCE_UPSERT : RF_SOURCE_REMOVE,
                                           .members = self->members,
                                           .count = self->members_count};
@@ -234,7 +234,7 @@ static const struct rf_member *find(struct rf_source *interface, const char *gro
     struct rf_lease_view view;
     rf_record_release(self->found);
     self->found =
-        rf_leases_find(rf_lease_lock(&self->shared), group, id, &view) ? record_of(&view) : NULL;
+        rf_leases_find(rf_lease_lock(&self->shared), group, id, &view) ? record_of(&view) : nullptr;
     rf_lease_unlock(&self->shared);
     return self->found;
 }
@@ -290,13 +290,13 @@ static void list_registries(const struct rf_lease_source *self, const struct rf_
 {
     const struct rf_group *group =
         rf_catalog_group(catalog, RF_REGISTRY_GROUP, strlen(RF_REGISTRY_GROUP));
-    for (size_t i = 0; group != NULL && i < group->members_count; i++) {
+    for (size_t i = 0; group != nullptr && i < group->members_count; i++) {
         if (strcmp(rf_group_member_at(group, i)->id, self->config.name) == 0) {
             add_registry(digests, rf_group_member_at(group, i));
             digests->items[0].digest = catalog->digest;
         }
     }
-    for (size_t i = 0; group != NULL && digests->count > 0 && i < group->members_count; i++) {
+    for (size_t i = 0; group != nullptr && digests->count > 0 && i < group->members_count; i++) {
         const struct rf_member *member = rf_group_member_at(group, i);
         if (member->state == RF_MEMBER_LEFT || strcmp(member->id, self->config.name) == 0) {
             continue;
@@ -418,7 +418,7 @@ static int init(struct rf_lease_source *self, struct rf_error *err)
         return code;
     }
     self->streams = rf_peer_streams_new(&self->shared, config->name, leases.run);
-    if (self->streams == NULL) {
+    if (self->streams == nullptr) {
         return rf_error_set(err, -ENOMEM, "leases: out of memory");
     }
     const int fd = self->shared.loops[RF_THREAD_RECONCILER].wake_fd;
@@ -453,7 +453,7 @@ int rf_lease_source_new(const struct rf_lease_source_config *config,
     struct rf_lease_source *self =
         RF_MUST(aligned_alloc(alignof(struct rf_lease_source), sizeof(*self)));
     memset(self, 0, sizeof(*self));
-    (void)pthread_mutex_init(&self->shared.mutex, NULL); /* cannot fail with no attributes */
+    (void)pthread_mutex_init(&self->shared.mutex, nullptr); /* cannot fail with no attributes */
     self->config = *config;
     self->shared.catalogs = config->catalogs;
     self->shared.log = config->log;
@@ -506,9 +506,9 @@ int rf_lease_source_start(struct rf_lease_source *source, struct rf_gossip_sourc
 
 void rf_lease_source_stop(struct rf_lease_source *source)
 {
-    if (source != NULL) {
+    if (source != nullptr) {
         rf_host_prober_free(source->prober);
-        source->prober = NULL;
+        source->prober = nullptr;
         rf_loop_stop(&source->shared.loops[RF_THREAD_STREAMS]);
         rf_loop_stop(&source->shared.loops[RF_THREAD_CHECKS]);
     }
@@ -516,7 +516,7 @@ void rf_lease_source_stop(struct rf_lease_source *source)
 
 void rf_lease_source_free(struct rf_lease_source *source)
 {
-    if (source == NULL) {
+    if (source == nullptr) {
         return;
     }
     rf_log_file_close(source->marks.file);

@@ -36,7 +36,7 @@ int64_t rf_sim_blocks_held(void)
 void *__wrap_malloc(size_t size)
 {
     void *pointer = __real_malloc(size);
-    blocks_held += pointer != NULL;
+    blocks_held += pointer != nullptr;
     bytes_held += (int64_t)malloc_usable_size(pointer);
     return pointer;
 }
@@ -44,7 +44,7 @@ void *__wrap_malloc(size_t size)
 void *__wrap_calloc(size_t count, size_t size)
 {
     void *pointer = __real_calloc(count, size);
-    blocks_held += pointer != NULL;
+    blocks_held += pointer != nullptr;
     bytes_held += (int64_t)malloc_usable_size(pointer);
     return pointer;
 }
@@ -53,14 +53,14 @@ void *__wrap_realloc(void *pointer, size_t size)
 {
     const int64_t old_size = (int64_t)malloc_usable_size(pointer);
     void *grown = __real_realloc(pointer, size);
-    blocks_held += pointer == NULL && grown != NULL;
-    bytes_held += grown == NULL ? 0 : (int64_t)malloc_usable_size(grown) - old_size;
+    blocks_held += pointer == nullptr && grown != nullptr;
+    bytes_held += grown == nullptr ? 0 : (int64_t)malloc_usable_size(grown) - old_size;
     return grown;
 }
 
 void __wrap_free(void *pointer)
 {
-    blocks_held -= pointer != NULL;
+    blocks_held -= pointer != nullptr;
     bytes_held -= (int64_t)malloc_usable_size(pointer);
     __real_free(pointer);
 }

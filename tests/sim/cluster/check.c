@@ -28,7 +28,7 @@ struct rf_sim_belief {
 void rf_sim_beliefs_reset(struct rf_sim_node *node)
 {
     free(node->beliefs); /* reallocated on demand */
-    node->beliefs = NULL;
+    node->beliefs = nullptr;
     node->beliefs_next = 0;
     node->own_incarnation = 0;
     node->transmit_limit = 0;
@@ -38,9 +38,9 @@ void rf_sim_beliefs_reset(struct rf_sim_node *node)
 
 static bool reserve(struct rf_sim *sim, struct rf_sim_node *node)
 {
-    if (sim->checks_beliefs && node->beliefs == NULL) {
+    if (sim->checks_beliefs && node->beliefs == nullptr) {
         node->beliefs = calloc(sim->nodes_capacity, sizeof(struct rf_sim_belief));
-        RF_ASSERT(node->beliefs != NULL);
+        RF_ASSERT(node->beliefs != nullptr);
     }
     return sim->checks_beliefs;
 }
@@ -67,11 +67,11 @@ static void check_entry(const struct rf_sim *sim, struct rf_sim_node *node,
 void rf_sim_check_name(struct rf_sim *sim, uint32_t index, struct rf_slice name)
 {
     struct rf_sim_node *node = &sim->nodes[index];
-    if (!reserve(sim, node) || node->serf == NULL) {
+    if (!reserve(sim, node) || node->serf == nullptr) {
         return;
     }
     const struct rf_node *other = rf_node_table_find(rf_swim_nodes(node->serf->swim), name);
-    if (other != NULL) {
+    if (other != nullptr) {
         check_entry(sim, node, other);
         return;
     }
@@ -146,7 +146,7 @@ void rf_sim_check_node(struct rf_sim *sim, uint32_t index)
     RF_ASSERT(swim->incarnation >= node->own_incarnation);
     node->own_incarnation = swim->incarnation;
     check_queues(node);
-    if (swim->nodes.count < node->table_count && node->beliefs != NULL) {
+    if (swim->nodes.count < node->table_count && node->beliefs != nullptr) {
         memset(node->beliefs, 0, sim->nodes_capacity * sizeof(struct rf_sim_belief));
         rf_sim_check_all(sim, index); /* purged nodes may return with the same incarnation */
     }

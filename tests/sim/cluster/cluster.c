@@ -45,7 +45,7 @@ static void trace_bytes(struct rf_sim *sim, const uint8_t *data, size_t size)
         lanes[0] ^= lanes[0] >> 32;
         lanes[1] ^= lanes[1] >> 32;
     }
-    uint64_t rest[2] = {0};
+    uint64_t rest[2] = {};
     memcpy(rest, data + at, size - at);
     rf_sim_trace(sim, lanes[0] ^ rest[0]);
     rf_sim_trace(sim, lanes[1] ^ rest[1]);
@@ -59,7 +59,7 @@ static void on_member(struct rf_sim *sim, uint32_t index, const struct rf_output
     if (node->is_registry) {
         rf_sim_check_report(sim, node, output);
     }
-    if (sim->on_member != NULL) {
+    if (sim->on_member != nullptr) {
         sim->on_member(sim, index, output, sim->on_member_context);
     }
 }
@@ -72,11 +72,11 @@ static void on_output(struct rf_sim *sim, uint32_t index, const struct rf_output
     trace_bytes(sim, (const uint8_t *)output->name, output->name_size);
     switch (output->type) {
     case RF_OUTPUT_PACKET:
-        RF_DEBUG_CHECK(message_rules_assert_packet(NULL, output->bytes, output->bytes_size));
+        RF_DEBUG_CHECK(message_rules_assert_packet(nullptr, output->bytes, output->bytes_size));
         rf_sim_send_packet(sim, index, output);
         break;
     case RF_OUTPUT_EXCHANGE:
-        RF_DEBUG_CHECK(message_rules_assert_stream(NULL, output->bytes, output->bytes_size));
+        RF_DEBUG_CHECK(message_rules_assert_stream(nullptr, output->bytes, output->bytes_size));
         rf_sim_open_exchange(sim, index, output);
         break;
     case RF_OUTPUT_MEMBER:
@@ -106,7 +106,7 @@ static void schedule(struct rf_sim *sim, uint32_t index)
 {
     struct rf_sim_node *node = &sim->nodes[index];
     uint64_t deadline_ns = UINT64_MAX;
-    if (node->serf != NULL && node->resume_at_ns == 0) {
+    if (node->serf != nullptr && node->resume_at_ns == 0) {
         deadline_ns = rf_serf_deadline_ns(node->serf);
         deadline_ns = deadline_ns == UINT64_MAX ? deadline_ns : deadline_ns + node->behind_ns;
         deadline_ns = deadline_ns < sim->now_ns ? sim->now_ns : deadline_ns;
@@ -141,17 +141,17 @@ void rf_sim_init(struct rf_sim *sim, uint64_t seed)
     rf_serf_config_init(&sim->config, RF_GOSSIP_LAN);
     rf_sim_heal(sim);
     sim->packet = malloc(sizeof(*sim->packet));
-    RF_ASSERT(sim->packet != NULL);
+    RF_ASSERT(sim->packet != nullptr);
 }
 
 static void backlog_clear(struct rf_sim *sim, struct rf_sim_node *node)
 {
-    while (node->backlog_first != NULL) {
+    while (node->backlog_first != nullptr) {
         struct rf_sim_packet *packet = node->backlog_first;
         node->backlog_first = packet->next;
         rf_sim_packet_free(sim, packet);
     }
-    node->backlog_last = NULL;
+    node->backlog_last = nullptr;
     node->backlog_bytes = 0;
 }
 
@@ -177,9 +177,9 @@ void rf_sim_use_codec(struct rf_sim *sim, bool is_encrypted)
     RF_ASSERT(sim->nodes_count == 0);
     sim->uses_codec = true;
     sim->workspace = malloc(sizeof(*sim->workspace));
-    RF_ASSERT(sim->workspace != NULL);
+    RF_ASSERT(sim->workspace != nullptr);
     if (is_encrypted) {
-        struct rf_error err = {0};
+        struct rf_error err = {};
         int code = rf_keyring_new(&sim->envelope.keyring, &err);
         RF_ASSERT(code == 0);
         code = rf_keyring_add(sim->envelope.keyring, rf_slice(key, sizeof(key) - 1), &err);
@@ -209,7 +209,7 @@ static size_t default_meta(const struct rf_sim_node *node, uint8_t meta[RF_META_
 void rf_sim_start_node(struct rf_sim *sim, size_t index, const char *name)
 {
     struct rf_sim_node *node = &sim->nodes[index];
-    RF_ASSERT(node->serf == NULL);
+    RF_ASSERT(node->serf == nullptr);
     uint8_t meta[RF_META_SIZE_MAX];
     struct rf_serf_config config = sim->config;
     config.swim.name = name;
@@ -219,7 +219,7 @@ void rf_sim_start_node(struct rf_sim *sim, size_t index, const char *name)
     config.swim.meta_size = default_meta(node, meta);
     config.swim.wall_ns = WALL_START_NS + sim->now_ns - sim->clock_error_ns +
                           rf_random_below(&sim->random, 2 * sim->clock_error_ns + 1);
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code = rf_serf_new(&config, rf_random_next(&sim->random), rf_sim_local_ns(sim, node),
                            &node->serf, &err);
     if (code != 0) {
@@ -254,7 +254,7 @@ static void grow(struct rf_sim *sim, size_t count)
     rf_sim_links_grow(sim, capacity);
     sim->nodes = realloc(sim->nodes, capacity * sizeof(sim->nodes[0]));
     sim->ticks = realloc(sim->ticks, capacity * sizeof(sim->ticks[0]));
-    RF_ASSERT(sim->nodes != NULL && sim->ticks != NULL);
+    RF_ASSERT(sim->nodes != nullptr && sim->ticks != nullptr);
     sim->nodes_capacity = capacity;
 }
 
@@ -277,7 +277,7 @@ void rf_sim_kill(struct rf_sim *sim, size_t index)
 {
     struct rf_sim_node *node = &sim->nodes[index];
     rf_serf_free(node->serf);
-    node->serf = NULL;
+    node->serf = nullptr;
     node->resume_at_ns = 0;
     node->busy_until_ns = 0;
     node->held_until_ns = 0;
@@ -294,7 +294,7 @@ void rf_sim_crash(struct rf_sim *sim, size_t index)
 
 void rf_sim_restart(struct rf_sim *sim, size_t index)
 {
-    if (sim->nodes[index].serf != NULL) {
+    if (sim->nodes[index].serf != nullptr) {
         rf_sim_kill(sim, index);
     }
     rf_sim_start_node(sim, index, sim->nodes[index].name);
@@ -305,7 +305,7 @@ void rf_sim_join(struct rf_sim *sim, size_t index, size_t seed_index)
     struct rf_sim_node *node = &sim->nodes[index];
     uint64_t join_id;
     int code = rf_serf_join(node->serf, rf_sim_local_ns(sim, node), &sim->nodes[seed_index].address,
-                            1, &join_id, NULL);
+                            1, &join_id, nullptr);
     RF_ASSERT(code == 0);
     settle(sim, (uint32_t)index);
 }
@@ -321,7 +321,7 @@ size_t rf_sim_rejoin(struct rf_sim *sim, size_t index, size_t count_max)
     if (count > 0) {
         uint64_t join_id;
         int code = rf_serf_rejoin(node->serf, rf_sim_local_ns(sim, node), addresses, names, count,
-                                  &join_id, NULL);
+                                  &join_id, nullptr);
         RF_ASSERT(code == 0);
         settle(sim, (uint32_t)index);
     }
@@ -331,7 +331,7 @@ size_t rf_sim_rejoin(struct rf_sim *sim, size_t index, size_t count_max)
 void rf_sim_leave(struct rf_sim *sim, size_t index)
 {
     struct rf_sim_node *node = &sim->nodes[index];
-    int code = rf_serf_leave(node->serf, rf_sim_local_ns(sim, node), NULL);
+    int code = rf_serf_leave(node->serf, rf_sim_local_ns(sim, node), nullptr);
     RF_ASSERT(code == 0);
     settle(sim, (uint32_t)index);
 }
@@ -340,7 +340,7 @@ void rf_sim_set_meta(struct rf_sim *sim, size_t index, const char *role)
 {
     struct rf_sim_node *node = &sim->nodes[index];
     int code = rf_serf_set_meta(node->serf, rf_sim_local_ns(sim, node), (const uint8_t *)role,
-                                strlen(role), NULL);
+                                strlen(role), nullptr);
     RF_ASSERT(code == 0);
     settle(sim, (uint32_t)index);
 }
@@ -405,16 +405,16 @@ static void be_old(struct rf_sim *sim, struct rf_sim_node *node)
 static uint8_t *encode_state(const struct rf_sim *sim, const uint32_t *list, size_t list_count,
                              size_t *ret_size)
 {
-    size_t count = list == NULL ? rf_sim_running(sim) : list_count;
+    size_t count = list == nullptr ? rf_sim_running(sim) : list_count;
     size_t capacity = 64 + count * (RF_META_SIZE_MAX + 256);
     uint8_t *bytes = malloc(capacity);
-    RF_ASSERT(bytes != NULL);
+    RF_ASSERT(bytes != nullptr);
     struct rf_packer packer = rf_packer(bytes, capacity);
     struct rf_push_pull_header header = {.nodes_count = count};
     int code = rf_push_pull_header_encode(&header, &packer);
-    for (size_t i = 0; i < (list == NULL ? sim->nodes_count : count) && code >= 0; i++) {
-        const struct rf_sim_node *node = &sim->nodes[list == NULL ? i : list[i]];
-        if (node->serf == NULL) {
+    for (size_t i = 0; i < (list == nullptr ? sim->nodes_count : count) && code >= 0; i++) {
+        const struct rf_sim_node *node = &sim->nodes[list == nullptr ? i : list[i]];
+        if (node->serf == nullptr) {
             continue;
         }
         const struct rf_node *self = rf_swim_self(node->serf->swim);
@@ -433,9 +433,9 @@ static uint8_t *encode_state(const struct rf_sim *sim, const uint32_t *list, siz
 static void be_told(struct rf_sim *sim, uint32_t index, const struct rf_stream_message *state)
 {
     struct rf_sim_node *node = &sim->nodes[index];
-    struct rf_error err = {0};
+    struct rf_error err = {};
     rf_serf_begin(node->serf, rf_sim_local_ns(sim, node));
-    int code = rf_swim_merge(node->serf->swim, node->serf->now_ns, &(struct rf_address){0}, true,
+    int code = rf_swim_merge(node->serf->swim, node->serf->now_ns, &(struct rf_address){}, true,
                              state, &err);
     RF_ASSERT(code == 0);
     rf_serf_end(node->serf);
@@ -454,7 +454,7 @@ static void tell(struct rf_sim *sim, uint32_t first, uint32_t end, uint8_t *byte
     int code = rf_stream_parser_feed(&parser, bytes, size);
     RF_ASSERT(code == 1);
     for (uint32_t i = first; i < end; i++) {
-        if (sim->nodes[i].serf != NULL) {
+        if (sim->nodes[i].serf != nullptr) {
             be_told(sim, i, rf_stream_parser_message(&parser));
         }
     }
@@ -465,14 +465,14 @@ static void tell(struct rf_sim *sim, uint32_t first, uint32_t end, uint8_t *byte
 void rf_sim_acquaint(struct rf_sim *sim)
 {
     size_t size = 0;
-    uint8_t *bytes = encode_state(sim, NULL, 0, &size);
+    uint8_t *bytes = encode_state(sim, nullptr, 0, &size);
     tell(sim, 0, (uint32_t)sim->nodes_count, bytes, size);
 }
 
 void rf_sim_acquaint_one(struct rf_sim *sim, size_t index)
 {
     size_t size = 0;
-    uint8_t *bytes = encode_state(sim, NULL, 0, &size);
+    uint8_t *bytes = encode_state(sim, nullptr, 0, &size);
     tell(sim, (uint32_t)index, (uint32_t)index + 1, bytes, size);
 }
 
@@ -480,7 +480,7 @@ void rf_sim_acquaint_some(struct rf_sim *sim, size_t common_count, size_t known_
 {
     RF_ASSERT(common_count <= known_max && known_max <= sim->nodes_count);
     uint32_t *list = calloc(sim->nodes_count, sizeof(list[0]));
-    RF_ASSERT(list != NULL);
+    RF_ASSERT(list != nullptr);
     for (uint32_t i = 0; i < sim->nodes_count; i++) {
         list[i] = i;
     }
@@ -504,7 +504,7 @@ void rf_sim_acquaint_some(struct rf_sim *sim, size_t common_count, size_t known_
 static void on_packet(struct rf_sim *sim, uint32_t index, const struct rf_sim_packet *packet)
 {
     const struct rf_sim_node *node = &sim->nodes[index];
-    if (node->serf == NULL ||
+    if (node->serf == nullptr ||
         rf_packet_open(sim->packet, &sim->envelope, packet->bytes, packet->size) < 0) {
         return;
     }
@@ -525,30 +525,30 @@ static const struct rf_stream_message *parse(struct rf_sim *sim, struct rf_strea
     int code = rf_stream_parser_feed(parser, packet->bytes, packet->size);
     RF_ASSERT(code == 1 || packet->is_corrupted);
     sim->believed += code == 1 && packet->is_corrupted;
-    return code == 1 ? rf_stream_parser_message(parser) : NULL;
+    return code == 1 ? rf_stream_parser_message(parser) : nullptr;
 }
 
 static void on_connect(struct rf_sim *sim, uint32_t index, const struct rf_sim_packet *packet)
 {
     struct rf_sim_node *node = &sim->nodes[index];
-    if (node->serf == NULL) {
-        rf_sim_send_reply(sim, index, packet, -ECONNREFUSED, NULL, 0);
+    if (node->serf == nullptr) {
+        rf_sim_send_reply(sim, index, packet, -ECONNREFUSED, nullptr, 0);
         return;
     }
     struct rf_stream_parser parser;
     const struct rf_stream_message *message = parse(sim, &parser, RF_STREAM_REQUEST, packet);
-    if (message == NULL) {
+    if (message == nullptr) {
         rf_stream_parser_fini(&parser);
-        rf_sim_send_reply(sim, index, packet, -ECONNRESET, NULL, 0);
+        rf_sim_send_reply(sim, index, packet, -ECONNRESET, nullptr, 0);
         return;
     }
-    const uint8_t *reply = NULL;
+    const uint8_t *reply = nullptr;
     size_t reply_size = 0;
     bool has_reply =
         rf_serf_accept(node->serf, rf_sim_local_ns(sim, node), &sim->nodes[packet->from].address,
                        message, &reply, &reply_size);
     if (has_reply) {
-        RF_DEBUG_CHECK(message_rules_assert_stream(NULL, reply, reply_size));
+        RF_DEBUG_CHECK(message_rules_assert_stream(nullptr, reply, reply_size));
     }
     bool is_merge = message->type == RF_MESSAGE_PUSH_PULL;
     rf_stream_parser_fini(&parser);
@@ -562,19 +562,20 @@ static void on_connect(struct rf_sim *sim, uint32_t index, const struct rf_sim_p
 static void on_reply(struct rf_sim *sim, uint32_t index, const struct rf_sim_packet *packet)
 {
     struct rf_sim_node *node = &sim->nodes[index];
-    if (node->serf == NULL || node->generation != packet->generation) {
+    if (node->serf == nullptr || node->generation != packet->generation) {
         return;
     }
     uint64_t now_ns = rf_sim_local_ns(sim, node);
     if (packet->code != 0) {
-        rf_serf_exchange_done(node->serf, now_ns, packet->exchange_id, packet->code, NULL, NULL);
+        rf_serf_exchange_done(node->serf, now_ns, packet->exchange_id, packet->code, nullptr,
+                              nullptr);
     } else {
         struct rf_stream_parser parser;
         enum rf_stream_role role =
             packet->expect == RF_EXPECT_ACK ? RF_STREAM_REPLY_PING : RF_STREAM_REPLY_PUSH_PULL;
         const struct rf_stream_message *message = parse(sim, &parser, role, packet);
         rf_serf_exchange_done(node->serf, now_ns, packet->exchange_id,
-                              message == NULL ? RF_EMALFORMED : 0, NULL, message);
+                              message == nullptr ? RF_EMALFORMED : 0, nullptr, message);
         rf_stream_parser_fini(&parser);
         rf_sim_check_all(sim, index);
     }
@@ -615,8 +616,8 @@ static void backlog_add(struct rf_sim *sim, struct rf_sim_node *node, struct rf_
         return;
     }
     node->backlog_bytes += packet->type == RF_SIM_EVENT_PACKET ? size : 0;
-    packet->next = NULL;
-    if (node->backlog_last == NULL) {
+    packet->next = nullptr;
+    if (node->backlog_last == nullptr) {
         node->backlog_first = packet;
     } else {
         node->backlog_last->next = packet;
@@ -628,7 +629,7 @@ void rf_sim_pause(struct rf_sim *sim, size_t index, uint64_t duration_ns, bool s
 {
     struct rf_sim_node *node = &sim->nodes[index];
     uint64_t until_ns = sim->now_ns + duration_ns;
-    if (node->serf == NULL || duration_ns == 0 || until_ns <= node->resume_at_ns) {
+    if (node->serf == nullptr || duration_ns == 0 || until_ns <= node->resume_at_ns) {
         return;
     }
     if (stops_clock) {
@@ -656,15 +657,15 @@ void rf_sim_hold(struct rf_sim *sim, size_t index, uint64_t duration_ns)
 static void on_resume(struct rf_sim *sim, uint32_t index)
 {
     struct rf_sim_node *node = &sim->nodes[index];
-    if (node->serf == NULL || node->resume_at_ns != sim->now_ns) {
+    if (node->serf == nullptr || node->resume_at_ns != sim->now_ns) {
         return; /* killed, or paused for longer */
     }
     node->resume_at_ns = 0;
     struct rf_sim_packet *packet = node->backlog_first;
-    node->backlog_first = NULL;
-    node->backlog_last = NULL;
+    node->backlog_first = nullptr;
+    node->backlog_last = nullptr;
     node->backlog_bytes = 0;
-    for (int i = 0; packet != NULL; i++) {
+    for (int i = 0; packet != nullptr; i++) {
         if (i % READ_IN_A_ROW == READ_IN_A_ROW - 1) {
             on_tick(sim, index);
         }

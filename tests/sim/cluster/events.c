@@ -33,12 +33,12 @@ struct rf_sim_packet *rf_sim_packet_new(struct rf_sim *sim, const uint8_t *bytes
     size_t entire = sizeof(struct rf_sim_packet) + size;
     uint8_t size_class = class_of(entire);
     struct rf_sim_packet *packet = sim->free_packets[size_class];
-    if (packet != NULL) {
+    if (packet != nullptr) {
         sim->free_packets[size_class] = packet->next;
     } else {
         packet = malloc(size_class == CLASS_LARGE ? entire
                                                   : (size_t)1 << (size_class + CLASS_MIN_SHIFT));
-        RF_ASSERT(packet != NULL);
+        RF_ASSERT(packet != nullptr);
     }
     memset(packet, 0, sizeof(*packet));
     packet->size_class = size_class;
@@ -51,7 +51,7 @@ struct rf_sim_packet *rf_sim_packet_new(struct rf_sim *sim, const uint8_t *bytes
 
 void rf_sim_packet_free(struct rf_sim *sim, struct rf_sim_packet *packet)
 {
-    if (packet == NULL) {
+    if (packet == nullptr) {
         return;
     }
     if (packet->size_class == CLASS_LARGE) {
@@ -75,7 +75,7 @@ void rf_sim_push(struct rf_sim *sim, struct rf_sim_event event)
     if (sim->heap_count == sim->heap_capacity) {
         sim->heap_capacity = sim->heap_capacity == 0 ? 64 : 2 * sim->heap_capacity;
         sim->heap = realloc(sim->heap, sim->heap_capacity * sizeof(sim->heap[0]));
-        RF_ASSERT(sim->heap != NULL);
+        RF_ASSERT(sim->heap != nullptr);
     }
     size_t i = sim->heap_count++;
     while (i > 0 && is_before(&event, &sim->heap[(i - 1) / HEAP_ARITY])) {
@@ -190,7 +190,7 @@ void rf_sim_events_fini(struct rf_sim *sim)
         }
     }
     for (size_t i = 0; i < sizeof(sim->free_packets) / sizeof(sim->free_packets[0]); i++) {
-        while (sim->free_packets[i] != NULL) {
+        while (sim->free_packets[i] != nullptr) {
             struct rf_sim_packet *packet = sim->free_packets[i];
             sim->free_packets[i] = packet->next;
             free(packet);

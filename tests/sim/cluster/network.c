@@ -24,11 +24,11 @@ enum {
 
 void rf_sim_links_grow(struct rf_sim *sim, size_t capacity)
 {
-    if (sim->links == NULL) {
+    if (sim->links == nullptr) {
         return;
     }
     uint8_t *links = calloc(capacity, capacity);
-    RF_ASSERT(links != NULL);
+    RF_ASSERT(links != nullptr);
     for (size_t i = 0; i < sim->nodes_count; i++) {
         memcpy(&links[i * capacity], &sim->links[i * sim->nodes_capacity], sim->nodes_count);
     }
@@ -62,17 +62,17 @@ static uint8_t kind_of(struct rf_sim *sim, const struct rf_sim_link *link)
 void rf_sim_set_link(struct rf_sim *sim, size_t from, size_t to, const struct rf_sim_link *link)
 {
     RF_ASSERT(from < sim->nodes_count && to < sim->nodes_count);
-    if (sim->links == NULL) {
+    if (sim->links == nullptr) {
         sim->links = calloc(sim->nodes_capacity, sim->nodes_capacity);
-        RF_ASSERT(sim->links != NULL);
+        RF_ASSERT(sim->links != nullptr);
     }
-    sim->links[from * sim->nodes_capacity + to] = link == NULL ? 0 : kind_of(sim, link);
+    sim->links[from * sim->nodes_capacity + to] = link == nullptr ? 0 : kind_of(sim, link);
 }
 
 void rf_sim_cut(struct rf_sim *sim, size_t from, size_t to, bool is_cut)
 {
     static const struct rf_sim_link cut = {.is_cut = true};
-    rf_sim_set_link(sim, from, to, is_cut ? &cut : NULL);
+    rf_sim_set_link(sim, from, to, is_cut ? &cut : nullptr);
 }
 
 void rf_sim_partition(struct rf_sim *sim, size_t split, bool both, bool is_cut)
@@ -90,7 +90,7 @@ void rf_sim_partition(struct rf_sim *sim, size_t split, bool both, bool is_cut)
 void rf_sim_heal(struct rf_sim *sim)
 {
     free(sim->links);
-    sim->links = NULL;
+    sim->links = nullptr;
     sim->link_kinds_count = 0;
     sim->network =
         (struct rf_sim_link){.latency_min_ns = RF_SIM_MS / 5, .latency_max_ns = 2 * RF_SIM_MS};
@@ -104,7 +104,7 @@ void rf_sim_heal(struct rf_sim *sim)
 
 static const struct rf_sim_link *link_of(const struct rf_sim *sim, size_t from, size_t to)
 {
-    uint8_t kind = sim->links == NULL ? 0 : sim->links[from * sim->nodes_capacity + to];
+    uint8_t kind = sim->links == nullptr ? 0 : sim->links[from * sim->nodes_capacity + to];
     return kind == 0 ? &sim->network : &sim->link_kinds[kind - 1];
 }
 
@@ -253,7 +253,7 @@ static uint64_t transfer_ns(struct rf_sim *sim, size_t from, size_t to, size_t s
 static void fail_exchange(struct rf_sim *sim, uint64_t at_ns, uint32_t opener,
                           const struct rf_sim_packet *about, int code)
 {
-    struct rf_sim_packet *packet = rf_sim_packet_new(sim, NULL, 0);
+    struct rf_sim_packet *packet = rf_sim_packet_new(sim, nullptr, 0);
     packet->type = RF_SIM_EVENT_REPLY;
     packet->exchange_id = about->exchange_id;
     packet->generation = about->generation;
@@ -274,7 +274,7 @@ static struct rf_sim_packet *seal_stream(struct rf_sim *sim, const uint8_t *byte
     struct rf_stream_options options = {.is_reply = is_reply, .compress = true};
     size_t capacity = rf_stream_sealed_size_max(&sim->envelope, &options, size);
     uint8_t *sealed = malloc(capacity);
-    RF_ASSERT(sealed != NULL);
+    RF_ASSERT(sealed != nullptr);
     int code = rf_stream_seal(&sim->envelope, &options, sim->workspace, rf_slice(bytes, size),
                               sealed, capacity);
     RF_ASSERT(code > 0);
@@ -297,14 +297,14 @@ void rf_sim_open_exchange(struct rf_sim *sim, uint32_t from, const struct rf_out
     node->traffic.stream_bytes += packet->size;
 
     size_t to = rf_sim_node_at(sim, &output->address);
-    const struct rf_sim_link *link = to < sim->nodes_count ? link_of(sim, from, to) : NULL;
-    if (link != NULL && link->is_refusing) {
+    const struct rf_sim_link *link = to < sim->nodes_count ? link_of(sim, from, to) : nullptr;
+    if (link != nullptr && link->is_refusing) {
         fail_exchange(sim, sim->now_ns + latency_ns(sim, link), from, packet, -ECONNREFUSED);
         rf_sim_packet_free(sim, packet);
         return;
     }
     uint64_t delay_ns = UINT64_MAX;
-    if (link != NULL && !sim->nodes[to].is_host_down && !rf_sim_happens(sim, link->stall_ppm)) {
+    if (link != nullptr && !sim->nodes[to].is_host_down && !rf_sim_happens(sim, link->stall_ppm)) {
         uint64_t handshake_ns = connect_ns(sim, from, to);
         uint64_t data_ns =
             handshake_ns == UINT64_MAX ? UINT64_MAX : transfer_ns(sim, from, to, packet->size);

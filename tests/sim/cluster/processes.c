@@ -43,7 +43,7 @@ struct rf_sim_removal {
 void rf_sim_process_start(struct rf_sim_node *node)
 {
     struct rf_sim_process *process = calloc(1, sizeof(*process));
-    RF_ASSERT(process != NULL);
+    RF_ASSERT(process != nullptr);
     process->previous = node->process;
     memcpy(process->name, node->name, sizeof(process->name));
     node->process = process;
@@ -62,8 +62,8 @@ void rf_sim_process_end(const struct rf_sim *sim, struct rf_sim_node *node)
         node->process->ended_ns = sim->now_ns;
     }
     free(node->reports);
-    node->reports = NULL;
-    while (node->removal != NULL) {
+    node->reports = nullptr;
+    while (node->removal != nullptr) {
         struct rf_sim_removal *removal = node->removal;
         node->removal = removal->previous;
         free(removal);
@@ -73,7 +73,7 @@ void rf_sim_process_end(const struct rf_sim *sim, struct rf_sim_node *node)
 void rf_sim_processes_fini(const struct rf_sim *sim, struct rf_sim_node *node)
 {
     rf_sim_process_end(sim, node);
-    while (node->process != NULL) {
+    while (node->process != nullptr) {
         struct rf_sim_process *process = node->process;
         node->process = process->previous;
         free(process);
@@ -84,8 +84,8 @@ void rf_sim_processes_fini(const struct rf_sim *sim, struct rf_sim_node *node)
 static struct rf_sim_process *subject_of(const struct rf_sim *sim, const struct rf_output *output)
 {
     const size_t index = rf_sim_node_at(sim, &output->address);
-    struct rf_sim_process *process = index < sim->nodes_count ? sim->nodes[index].process : NULL;
-    while (process != NULL &&
+    struct rf_sim_process *process = index < sim->nodes_count ? sim->nodes[index].process : nullptr;
+    while (process != nullptr &&
            !rf_slice_equal_text(rf_slice(output->name, output->name_size), process->name)) {
         process = process->previous;
     }
@@ -107,7 +107,7 @@ static void check_not_removed(const struct rf_sim *sim, const struct rf_sim_node
     if (process->ended_ns == 0 || sim->now_ns - process->ended_ns <= PING_TIMEOUT_NS) {
         return;
     }
-    for (const struct rf_sim_removal *at = registry->removal; at != NULL; at = at->previous) {
+    for (const struct rf_sim_removal *at = registry->removal; at != nullptr; at = at->previous) {
         if (at->process == process) {
             violated(sim, registry, process->name, "lists again the ended", process->ended_ns);
         }
@@ -123,7 +123,7 @@ static void check_not_claimed(const struct rf_sim *sim, const struct rf_sim_node
     for (size_t i = 0; i < sim->nodes_count; i++) {
         const struct rf_sim_node *node = &sim->nodes[i];
         const uint64_t joined_ns = node->process->joined_ns;
-        if (node->serf != NULL && node->serf->leave_step == RF_LEAVE_NOT && !node->is_away &&
+        if (node->serf != nullptr && node->serf->leave_step == RF_LEAVE_NOT && !node->is_away &&
             joined_ns != 0 && sim->now_ns - joined_ns > sim->claim_bound_ns &&
             strcmp(node->name, name) == 0) {
             violated(sim, registry, name, "misses the joined", joined_ns);
@@ -134,7 +134,7 @@ static void check_not_claimed(const struct rf_sim *sim, const struct rf_sim_node
 static void add_removal(struct rf_sim_node *registry, const struct rf_sim_process *process)
 {
     struct rf_sim_removal *removal = malloc(sizeof(*removal));
-    RF_ASSERT(removal != NULL);
+    RF_ASSERT(removal != nullptr);
     *removal = (struct rf_sim_removal){.previous = registry->removal, .process = process};
     registry->removal = removal;
 }
@@ -144,12 +144,12 @@ void rf_sim_check_report(struct rf_sim *sim, struct rf_sim_node *registry,
 {
     const size_t name = rf_sim_index(sim, output->name, output->name_size);
     struct rf_sim_process *process = subject_of(sim, output);
-    if (name == RF_SIM_NODES_MAX || process == NULL) {
+    if (name == RF_SIM_NODES_MAX || process == nullptr) {
         return; /* not a simulated node */
     }
-    if (registry->reports == NULL) {
+    if (registry->reports == nullptr) {
         registry->reports = calloc(RF_SIM_NODES_MAX, sizeof(registry->reports[0]));
-        RF_ASSERT(registry->reports != NULL);
+        RF_ASSERT(registry->reports != nullptr);
     }
     const struct rf_sim_report before = registry->reports[name];
     const bool is_gone = output->status == RF_SERF_LEFT || output->status == RF_SERF_FAILED;
@@ -159,7 +159,7 @@ void rf_sim_check_report(struct rf_sim *sim, struct rf_sim_node *registry,
     if (!is_gone && (before.is_gone || before.process != process)) {
         check_not_removed(sim, registry, process);
     }
-    if (before.process != NULL && !before.is_gone && (is_gone || before.process != process)) {
+    if (before.process != nullptr && !before.is_gone && (is_gone || before.process != process)) {
         add_removal(registry, before.process);
     }
     registry->reports[name] = (struct rf_sim_report){.process = process, .is_gone = is_gone};

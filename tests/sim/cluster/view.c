@@ -33,15 +33,15 @@ enum rf_serf_status rf_sim_status(const struct rf_sim *sim, size_t observer, siz
     const char *name = sim->nodes[subject].name;
     const struct rf_member_entry *member =
         rf_serf_member(sim->nodes[observer].serf, rf_slice_text(name));
-    return member == NULL ? RF_SERF_NONE : member->status;
+    return member == nullptr ? RF_SERF_NONE : member->status;
 }
 
 size_t rf_sim_seen_as(const struct rf_sim *sim, size_t subject, enum rf_serf_status status)
 {
     size_t count = 0;
     for (size_t i = 0; i < sim->nodes_count; i++) {
-        count +=
-            i != subject && sim->nodes[i].serf != NULL && rf_sim_status(sim, i, subject) == status;
+        count += i != subject && sim->nodes[i].serf != nullptr &&
+                 rf_sim_status(sim, i, subject) == status;
     }
     return count;
 }
@@ -59,7 +59,7 @@ static size_t disagreements_at(const struct rf_sim *sim, size_t observer, size_t
             continue;
         }
         size_t subject = rf_sim_node_at(sim, &member->address);
-        bool is_up = subject < sim->nodes_count && sim->nodes[subject].serf != NULL &&
+        bool is_up = subject < sim->nodes_count && sim->nodes[subject].serf != nullptr &&
                      strcmp(sim->nodes[subject].name, member->name) == 0;
         right += is_up;
         wrong += !is_up;
@@ -72,7 +72,7 @@ size_t rf_sim_disagreements(const struct rf_sim *sim)
     size_t running = rf_sim_running(sim);
     size_t count = 0;
     for (size_t i = 0; i < sim->nodes_count; i++) {
-        count += sim->nodes[i].serf == NULL ? 0 : disagreements_at(sim, i, running);
+        count += sim->nodes[i].serf == nullptr ? 0 : disagreements_at(sim, i, running);
     }
     return count;
 }
@@ -81,7 +81,7 @@ bool rf_sim_is_converged(const struct rf_sim *sim)
 {
     size_t running = rf_sim_running(sim);
     for (size_t i = 0; i < sim->nodes_count; i++) {
-        if (sim->nodes[i].serf != NULL && disagreements_at(sim, i, running) > 0) {
+        if (sim->nodes[i].serf != nullptr && disagreements_at(sim, i, running) > 0) {
             return false;
         }
     }
@@ -104,7 +104,7 @@ static const char *tag_text(struct rf_slice meta, const char *name, char text[64
 {
     struct rf_slice value;
     if (!rf_tags_find(meta, rf_slice_text(name), &value) || value.size >= 64) {
-        return NULL;
+        return nullptr;
     }
     memcpy(text, value.data, value.size);
     text[value.size] = '\0';
@@ -126,9 +126,9 @@ uint64_t rf_sim_digest(const struct rf_sim *sim, size_t index)
                                    .group = tag_text(meta, "group", group),
                                    .addr = tag_text(meta, "addr", addr),
                                    .weight = RF_REPLICAS_DEFAULT};
-        const bool is_valid = weight == NULL || rf_member_parse_number(weight, &member.weight);
+        const bool is_valid = weight == nullptr || rf_member_parse_number(weight, &member.weight);
         member.state = member.weight == 0 ? RF_MEMBER_DRAINING : RF_MEMBER_ALIVE;
-        if (is_in_ring(entry) && is_valid && rf_member_check(&member, NULL) == 0) {
+        if (is_in_ring(entry) && is_valid && rf_member_check(&member, nullptr) == 0) {
             sum += rf_digest_member(&member);
         }
     }
@@ -167,10 +167,10 @@ static int compare_prints(const void *a, const void *b)
 size_t rf_sim_checkpoint(const struct rf_sim *sim)
 {
     struct print *prints = calloc(sim->nodes_count + 1, sizeof(*prints));
-    RF_ASSERT(prints != NULL);
+    RF_ASSERT(prints != nullptr);
     size_t count = 0;
     for (size_t i = 0; i < sim->nodes_count; i++) {
-        if (sim->nodes[i].serf != NULL) {
+        if (sim->nodes[i].serf != nullptr) {
             rf_serf_check(sim->nodes[i].serf);
             prints[count++] = (struct print){fingerprint(sim, i), rf_sim_digest(sim, i)};
         }
@@ -192,14 +192,14 @@ size_t rf_sim_running(const struct rf_sim *sim)
 {
     size_t count = 0;
     for (size_t i = 0; i < sim->nodes_count; i++) {
-        count += sim->nodes[i].serf != NULL;
+        count += sim->nodes[i].serf != nullptr;
     }
     return count;
 }
 
 struct rf_sim_traffic rf_sim_traffic(const struct rf_sim *sim)
 {
-    struct rf_sim_traffic sum = {0};
+    struct rf_sim_traffic sum = {};
     for (size_t i = 0; i < sim->nodes_count; i++) {
         const struct rf_sim_traffic *traffic = &sim->nodes[i].traffic;
         sum.packets += traffic->packets;
@@ -214,7 +214,7 @@ uint64_t rf_sim_sum(const struct rf_sim *sim, size_t stats_offset)
 {
     uint64_t sum = 0;
     for (size_t i = 0; i < sim->nodes_count; i++) {
-        if (sim->nodes[i].serf != NULL) {
+        if (sim->nodes[i].serf != nullptr) {
             struct rf_serf_stats stats;
             uint64_t value;
             rf_serf_get_stats(sim->nodes[i].serf, &stats);

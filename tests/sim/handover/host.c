@@ -17,7 +17,7 @@ void table_add(struct table *table, void *object)
 
 void *table_get(const struct table *table, size_t number)
 {
-    if (number >= table->count || table->objects[number] == NULL) {
+    if (number >= table->count || table->objects[number] == nullptr) {
         fail("the recording uses object %zu, which has ended or has never existed", number);
     }
     return table->objects[number];
@@ -26,7 +26,7 @@ void *table_get(const struct table *table, size_t number)
 void *table_take(struct table *table, size_t number)
 {
     void *object = table_get(table, number);
-    table->objects[number] = NULL;
+    table->objects[number] = nullptr;
     return object;
 }
 
@@ -66,7 +66,7 @@ static const struct rf_set *awaited(void *context, struct rf_heap *heap)
 static const struct rf_set *used(void *context, struct rf_heap *heap)
 {
     const struct rf_set *positions = rf_set_copy(heap, answers_of(context)->used);
-    answers_of(context)->used = NULL;
+    answers_of(context)->used = nullptr;
     return positions;
 }
 
@@ -127,7 +127,7 @@ static void log_event(void *context, enum rf_keys_event event, const struct rf_l
     struct host *host = context;
     write_word(&host->results, "log");
     write_quoted(&host->results, rf_keys_event_text(event));
-    write_quoted(&host->results, peer != NULL ? peer->name.id : "");
+    write_quoted(&host->results, peer != nullptr ? peer->name.id : "");
     write_set(&host->results, keys);
 }
 
@@ -159,7 +159,7 @@ void host_init(struct host *host)
 void host_fini(struct host *host)
 {
     rf_machine_fini(&host->machine);
-    host_set_view(host, &(struct rf_group_view){0});
+    host_set_view(host, &(struct rf_group_view){});
     free(host->messages.objects);
     free(host->cleanups.objects);
     free(host->arrivals.objects);

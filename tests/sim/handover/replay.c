@@ -55,7 +55,7 @@ static void begin_member(struct replay *replay)
 {
     free(replay->history.text);
     replay->history = replay->current;
-    replay->current = (struct line){0};
+    replay->current = (struct line){};
     host_fini(&replay->host);
     host_init(&replay->host);
 }
@@ -74,7 +74,7 @@ static void compare_results(const struct replay *replay)
 
 static void replay_call(struct replay *replay)
 {
-    if (replay->history.text == NULL) {
+    if (replay->history.text == nullptr) {
         fail("the recording is incomplete: its first line does not name a history");
     }
     struct reader in = {replay->current.text + 1};
@@ -121,7 +121,7 @@ static void replay_all(struct replay *replay)
 int main(int argc, char **argv)
 {
     struct replay replay = {.recording = argc > 1 ? fopen(argv[1], "r") : stdin};
-    if (replay.recording == NULL) {
+    if (replay.recording == nullptr) {
         fail("cannot open the recording %s: %s", argv[1], rf_strerror(-errno));
     }
     host_init(&replay.host);

@@ -25,7 +25,7 @@ static struct rf_owned_arc find_arc(const void *source, uint64_t first)
 static const struct rf_set *find_keys(const void *source, size_t slot, struct rf_heap *heap)
 {
     const struct recorded_ring *ring = source;
-    struct rf_set_builder keys = {0};
+    struct rf_set_builder keys = {};
     for (size_t i = 0; i < ring->arcs_count; i++) {
         if (ring->arcs[i].slot == slot) {
             rf_set_add(&keys, ring->arcs[i].range);
@@ -61,7 +61,7 @@ struct rf_ownership *read_ring(struct reader *in, struct rf_ownership *previous)
 {
     const struct rf_slice word = read_word(in);
     if (rf_slice_equal_text(word, "none")) {
-        return NULL;
+        return nullptr;
     }
     if (rf_slice_equal_text(word, "same")) {
         return previous;
@@ -78,7 +78,7 @@ struct rf_ownership *read_ring(struct reader *in, struct rf_ownership *previous)
 
 void free_ring(struct rf_ownership *ownership)
 {
-    if (ownership == NULL) {
+    if (ownership == nullptr) {
         return;
     }
     struct recorded_ring *ring = RF_CONTAINER(ownership, struct recorded_ring, ownership);

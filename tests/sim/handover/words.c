@@ -78,7 +78,7 @@ enum rf_placement read_placement(struct reader *in)
 
 const struct rf_set *read_set(struct reader *in, struct rf_heap *heap)
 {
-    struct rf_set_builder set = {0};
+    struct rf_set_builder set = {};
     const size_t count = read_number(in);
     for (size_t i = 0; i < count; i++) {
         const uint64_t first = read_number(in);
@@ -104,7 +104,7 @@ struct rf_handover_envelope read_envelope(struct reader *in, struct rf_heap *hea
     decode_hex(header, bytes);
     decode_hex(body, bytes + header.size / 2);
 
-    struct rf_handover_envelope envelope = {0};
+    struct rf_handover_envelope envelope = {};
     struct rf_slice rest = rf_slice(bytes, size);
     const bool has_header = rf_envelope_decode_header(&envelope, &rest);
     const bool has_body = rf_envelope_decode_body(&envelope, &rest, heap);
@@ -120,7 +120,7 @@ struct rf_listed *read_members(struct reader *in, size_t *ret_count)
     const size_t count = read_number(in);
     *ret_count = count;
     if (count == 0) {
-        return NULL;
+        return nullptr;
     }
     struct rf_listed *members = rf_calloc_waiting(count * sizeof(members[0]));
     for (size_t i = 0; i < count; i++) {
@@ -200,7 +200,7 @@ static void write_encoded(struct writer *out, const struct rf_handover_envelope 
                           size_t (*encode)(const struct rf_handover_envelope *, uint8_t *))
 {
     static const char digits[] = "0123456789abcdef";
-    uint8_t *bytes = rf_calloc_waiting(encode(envelope, NULL));
+    uint8_t *bytes = rf_calloc_waiting(encode(envelope, nullptr));
     const size_t size = encode(envelope, bytes);
     char *word = add_word(out, 2 * size);
     for (size_t i = 0; i < size; i++) {

@@ -294,7 +294,7 @@ void oracle_check(struct oracle *oracle, struct world *world)
     const struct overview overview = overview_of(oracle, world);
     for (int slot = 0; slot < world->setup->slots_count; slot++) {
         const struct registry *registry = &world->registries[slot];
-        bool is_true[BOUNDS_COUNT] = {0};
+        bool is_true[BOUNDS_COUNT] = {};
         if (oracle->runs[slot] != registry->run) { /* each start keeps its saved ring for a TTL */
             oracle->runs[slot] = registry->run;
             oracle->since_ms[KEPT][slot] = 0;

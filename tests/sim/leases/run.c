@@ -80,7 +80,7 @@ static void open_end(struct run *run, int owner, int peer)
     const struct registry *other = &run->world.registries[peer];
     close_end(run, owner, peer);
     const int stream =
-        rf_leases_open(run->world.registries[owner].leases, other->name, other->run, NULL);
+        rf_leases_open(run->world.registries[owner].leases, other->name, other->run, nullptr);
     RF_ASSERT(stream >= 0);
     run->ends[owner][peer] =
         (struct end){.is_open = true, .stream = stream, .received_ms = run->world.now_ms};
@@ -91,7 +91,7 @@ static void maintain_stream(struct run *run, int a, int b)
     const struct world *world = &run->world;
     struct end *end = &run->ends[a][b];
     const bool is_reset =
-        !run->ends[b][a].is_open && end->inbox.first == NULL && world_is_linked(world, a, b);
+        !run->ends[b][a].is_open && end->inbox.first == nullptr && world_is_linked(world, a, b);
     if (end->is_open &&
         (is_reset || rf_leases_is_timed_out(world->registries[a].leases, end->stream))) {
         close_end(run, a, b);
@@ -118,7 +118,7 @@ static bool transfer(struct run *run, int from, int to)
             rf_leases_send(world->registries[from].leases, run->ends[from][to].stream, buffer);
         if (size > 0 && end->is_open) {
             struct message *message = malloc(sizeof(*message) + size);
-            RF_ASSERT(message != NULL);
+            RF_ASSERT(message != nullptr);
             message->size = size;
             memcpy(message->bytes, buffer, size);
             rf_list_append(&end->inbox, &message->link);
@@ -126,12 +126,12 @@ static bool transfer(struct run *run, int from, int to)
     }
     struct message *message;
     while (world_is_awake(world, to) && !world->is_dropped[from][to] &&
-           (message = RF_LIST_FIRST(&end->inbox, struct message, link)) != NULL) {
+           (message = RF_LIST_FIRST(&end->inbox, struct message, link)) != nullptr) {
         if (world->is_narrow[to] && message->size > NARROW_SIZE_MAX) {
             break;
         }
         rf_list_remove(&end->inbox, &message->link);
-        struct rf_error err = {0};
+        struct rf_error err = {};
         const int code = rf_leases_receive(world->registries[to].leases, end->stream,
                                            rf_slice(message->bytes, message->size), &err);
         free(message);
@@ -167,7 +167,7 @@ static void stop(struct run *run, int slot)
         close_end(run, slot, peer);
     }
     rf_leases_free(run->world.registries[slot].leases);
-    run->world.registries[slot].leases = NULL;
+    run->world.registries[slot].leases = nullptr;
 }
 
 static void start(struct run *run, int slot, bool has_file, bool is_renamed)
@@ -187,7 +187,7 @@ static void start(struct run *run, int slot, bool has_file, bool is_renamed)
                                        : (struct rf_lease_settings){.size_estimate = 0},
     };
     registry->leases = rf_leases_new(&config, time_at(world, slot));
-    RF_ASSERT(registry->leases != NULL);
+    RF_ASSERT(registry->leases != nullptr);
     for (int member = 0; member <= MEMBERS_MAX && registry->has_file; member++) {
         const struct entry *saved = &registry->saved_ring[member];
         const struct rf_lease fields = {.member.group = "web",
@@ -240,9 +240,9 @@ static void follow_view(struct run *run, int slot)
     struct rf_lease_view view;
     for (; rf_leases_peek_change(registry->leases, &view);
          rf_leases_consume_change(registry->leases)) {
-        const bool is_running = view.lease != NULL && view.member.state == RF_MEMBER_ALIVE;
+        const bool is_running = view.lease != nullptr && view.member.state == RF_MEMBER_ALIVE;
         if (strcmp(view.member.group, "web") != 0) {
-            bool *is_listed = &run->others[slot][strtol(view.member.id, NULL, 10)];
+            bool *is_listed = &run->others[slot][strtol(view.member.id, nullptr, 10)];
             registry->others_count += (size_t)is_running - (size_t)*is_listed;
             *is_listed = is_running;
             continue;
@@ -363,7 +363,7 @@ static struct rf_lease_request request_of(const struct process *process, enum rf
         .lease.member.instance = process->instance,
         .sequence = process->sequence,
         .lease.member.addr = process->addr,
-        .lease.check = process->member == 0 ? "tcp" : NULL,
+        .lease.check = process->member == 0 ? "tcp" : nullptr,
         .lease.member.has_weight = true,
         .lease.member.weight = process->weight,
         .lease.member.ttl_s = TTL_MS / 1000,
@@ -377,7 +377,8 @@ static int write_at(struct run *run, int slot, struct process *process, enum rf_
     const struct rf_lease_request request = request_of(process, op);
     struct rf_lease_result result;
     uint64_t version;
-    const int code = rf_leases_write(leases, &request, NULL, NULL, &result, &version, NULL);
+    const int code =
+        rf_leases_write(leases, &request, nullptr, nullptr, &result, &version, nullptr);
     if (version == 0) {
         RF_ASSERT(code == -EIDRM || code == -EEXIST);
         return code == -EIDRM ? 410 : 409;
@@ -599,7 +600,8 @@ static void write_others(struct rf_leases *leases, enum rf_lease_op op, long cou
                                                  .lease.member.ttl_s = 300};
         struct rf_lease_result result;
         uint64_t version;
-        RF_ASSERT(rf_leases_write(leases, &request, NULL, NULL, &result, &version, NULL) == 0);
+        RF_ASSERT(rf_leases_write(leases, &request, nullptr, nullptr, &result, &version, nullptr) ==
+                  0);
     }
 }
 
@@ -608,8 +610,8 @@ static void act_on_registry(struct run *run, int slot, const char *verb, const c
     struct world *world = &run->world;
     struct registry *registry = &world->registries[slot];
     const bool is_awake = world_is_awake(world, slot);
-    const long number = strtol(argument, NULL, 10);
-    if (strstr("start wipe replace", verb) != NULL) {
+    const long number = strtol(argument, nullptr, 10);
+    if (strstr("start wipe replace", verb) != nullptr) {
         start(run, slot, verb[0] == 's', verb[0] == 'r');
         /* A single registry without a saved ring is current at once, and has lost every lease. */
         const bool has_lost_all = world->setup->slots_count == 1 &&
@@ -617,17 +619,17 @@ static void act_on_registry(struct run *run, int slot, const char *verb, const c
         for (int i = 0; has_lost_all && i < world->processes_count; i++) {
             forget_confirmations(&world->processes[i]);
         }
-    } else if (strstr("kill leave", verb) != NULL) {
+    } else if (strstr("kill leave", verb) != nullptr) {
         if (verb[0] == 'l' && is_awake) {
             (void)rf_leases_leave(registry->leases);
             exchange(run, 4);
         }
         stop(run, slot);
     } else if (strcmp(verb, "pause") == 0) {
-        registry->wakes_ms = world->now_ms + (int)(strtod(argument, NULL) * 1000);
+        registry->wakes_ms = world->now_ms + (int)(strtod(argument, nullptr) * 1000);
     } else if (strcmp(verb, "resize") == 0) {
-        RF_ASSERT(rf_leases_set_size(registry->leases, (uint32_t)number, NULL) == 0);
-    } else if (strstr("fill empty", verb) != NULL) {
+        RF_ASSERT(rf_leases_set_size(registry->leases, (uint32_t)number, nullptr) == 0);
+    } else if (strstr("fill empty", verb) != nullptr) {
         write_others(registry->leases, verb[0] == 'f' ? RF_LEASE_PUT : RF_LEASE_DELETE,
                      is_awake ? number : 0);
         return;
@@ -658,18 +660,18 @@ static void act_on_process(struct run *run, struct process *process, const char 
         process->is_deleting = true;
         forget_confirmations(process);
     } else if (strcmp(verb, "delay") == 0) {
-        process->delay_ms = (int)strtol(argument, NULL, 10) * 1000;
+        process->delay_ms = (int)strtol(argument, nullptr, 10) * 1000;
     } else if (strcmp(verb, "drain") == 0) {
         process->weight = 0;
         process->next_ms = 0;
     } else if (strcmp(verb, "freeze") == 0) {
-        process->wakes_ms = world->now_ms + (int)strtol(argument, NULL, 10) * 1000;
+        process->wakes_ms = world->now_ms + (int)strtol(argument, nullptr, 10) * 1000;
     } else if (strcmp(verb, "status") == 0) {
         char text[16];
         (void)snprintf(text, sizeof(text), "%d", process->status);
         expect(world, verb, argument, text);
     } else {
-        RF_ASSERT(strstr("die reset", verb) != NULL);
+        RF_ASSERT(strstr("die reset", verb) != nullptr);
         process->is_alive = verb[0] == 'r';
         close_connection(world, process);
     }
@@ -679,21 +681,21 @@ static void act_on_member(struct run *run, char name, const char *verb, const ch
 {
     struct world *world = &run->world;
     const int member = host_of(name) - SLOTS_MAX;
-    struct process *process = NULL;
+    struct process *process = nullptr;
     for (int i = 0; i < world->processes_count; i++) {
         struct process *other = &world->processes[i];
         if (other->member == member && other->is_alive && !other->is_deleting &&
-            (process == NULL || name >= 'a')) {
+            (process == nullptr || name >= 'a')) {
             process = other;
         }
     }
     if (strcmp(verb, "hang") == 0) {
         world->is_hung[member] = !world->is_hung[member];
-    } else if (strstr("new warm again", verb) != NULL) {
-        spawn(world, member, verb[0] != 'a' || process != NULL);
+    } else if (strstr("new warm again", verb) != nullptr) {
+        spawn(world, member, verb[0] != 'a' || process != nullptr);
         world->processes[world->processes_count - 1].ready_ms =
-            world->now_ms + (int)strtol(argument, NULL, 10) * 1000;
-    } else if (process != NULL) {
+            world->now_ms + (int)strtol(argument, nullptr, 10) * 1000;
+    } else if (process != nullptr) {
         act_on_process(run, process, verb, argument);
     }
 }
@@ -701,7 +703,7 @@ static void act_on_member(struct run *run, char name, const char *verb, const ch
 static void act(struct run *run, const char *verb, const char *who, const char *argument)
 {
     struct world *world = &run->world;
-    const bool is_cut = strstr("cut drop", verb) != NULL;
+    const bool is_cut = strstr("cut drop", verb) != nullptr;
     if (strcmp(verb, "heal") == 0) {
         memset(world->is_dropped, 0, sizeof(world->is_dropped));
         memset(world->is_narrow, 0, sizeof(world->is_narrow));
@@ -842,5 +844,5 @@ const char *world_run(const struct setup *setup)
     for (int slot = 0; slot < setup->slots_count; slot++) {
         stop(&run, slot);
     }
-    return world->failure[0] != '\0' ? world->failure : NULL;
+    return world->failure[0] != '\0' ? world->failure : nullptr;
 }

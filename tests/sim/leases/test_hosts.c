@@ -65,7 +65,7 @@ static void renew(int number, struct rf_leases *leases)
     const struct rf_lease_request request = {
         .lease = {.member = {.group = "web",
                              .id = id,
-                             .addr = member->addr != NULL ? member->addr : addr,
+                             .addr = member->addr != nullptr ? member->addr : addr,
                              .instance = 1,
                              .ttl_s = MAX(member->ttl_s, TTL_MS / 1000),
                              .meta = member->meta},
@@ -73,7 +73,8 @@ static void renew(int number, struct rf_leases *leases)
         .sequence = member->has_no_sequence ? 0 : ++member->sequence};
     struct rf_lease_result result;
     uint64_t version;
-    assert_int_equal(rf_leases_write(leases, &request, NULL, NULL, &result, &version, NULL), 0);
+    assert_int_equal(
+        rf_leases_write(leases, &request, nullptr, nullptr, &result, &version, nullptr), 0);
     member->next_ms = world.now_ms + member->period_ms;
 }
 
@@ -93,7 +94,7 @@ static void probe(int slot)
     struct registry *registry = &world.registries[slot];
     for (size_t i = 0; i < registry->round.count; i++) {
         const char *host = registry->round.hosts[i].text;
-        const struct member *member = &members[strtol(host + strlen("fd00::"), NULL, 10)];
+        const struct member *member = &members[strtol(host + strlen("fd00::"), nullptr, 10)];
         const bool is_lost = rf_random_below(&world.random, 100) < world.loss_percent;
         rf_leases_report_probe(registry->leases, host,
                                !is_lost && !member->drops_probes && (member->cut >> slot & 1) == 0);
@@ -111,7 +112,7 @@ static void send_all(int from, int to)
     for (size_t size; (size = rf_leases_send(sender->leases, sender->streams[to], buffer)) > 0;) {
         const struct rf_slice message = rf_slice(buffer, size);
         assert_int_equal(
-            rf_leases_receive(receiver->leases, receiver->streams[from], message, NULL), 0);
+            rf_leases_receive(receiver->leases, receiver->streams[from], message, nullptr), 0);
     }
 }
 
@@ -119,7 +120,7 @@ static void note_failures(struct rf_leases *leases)
 {
     for (struct rf_lease_view view; rf_leases_peek_change(leases, &view);
          rf_leases_consume_change(leases)) {
-        struct member *member = &members[strtol(view.member.id, NULL, 10)];
+        struct member *member = &members[strtol(view.member.id, nullptr, 10)];
         if (view.member.state == RF_MEMBER_FAILED && member->out_ms == 0) {
             member->out_ms = world.now_ms;
             member->was_silent = rf_text_is_equal(view.member.output, RF_HOST_SILENT_TEXT);
@@ -172,7 +173,7 @@ static void start_with(int count, unsigned probing)
         for (int peer = 0; peer < REGISTRIES; peer++) {
             if (peer != slot) {
                 registry->streams[peer] =
-                    rf_leases_open(registry->leases, names[peer], (uint64_t)peer + 1, NULL);
+                    rf_leases_open(registry->leases, names[peer], (uint64_t)peer + 1, nullptr);
             }
         }
     }
@@ -484,7 +485,7 @@ static void only_the_present_addresses_are_probed(void **state)
 
 #define TEST(name) cmocka_unit_test_teardown(name, tear_down)
 #define SIZED(name, count) \
-    cmocka_unit_test_prestate_setup_teardown(name, NULL, tear_down, &(int){count})
+    cmocka_unit_test_prestate_setup_teardown(name, nullptr, tear_down, &(int){count})
 
 int main(void)
 {
@@ -511,5 +512,5 @@ int main(void)
         TEST(a_slow_outage_removes_at_most_half_of_a_group),
         TEST(only_the_present_addresses_are_probed),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

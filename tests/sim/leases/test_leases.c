@@ -213,7 +213,7 @@ static struct history histories[] = {
 static void holds(void **state)
 {
     const char *failure = world_run(*state);
-    if (failure != NULL) {
+    if (failure != nullptr) {
         fail_msg("%s", failure);
     }
 }
@@ -370,20 +370,20 @@ static void write_history(struct author *author, uint64_t seed, bool probes_host
 static uint64_t setting(const char *name, uint64_t fallback)
 {
     const char *value = getenv(name);
-    return value != NULL ? strtoull(value, NULL, 10) : fallback;
+    return value != nullptr ? strtoull(value, nullptr, 10) : fallback;
 }
 
 static void run_random_histories(bool probes_hosts)
 {
     const uint64_t first = setting("RF_SIM_SEED", 0);
-    const uint64_t count = setting("RF_SIM_SEEDS", getenv("RF_SIM_SEED") != NULL ? 1 : 40);
+    const uint64_t count = setting("RF_SIM_SEEDS", getenv("RF_SIM_SEED") != nullptr ? 1 : 40);
     unsigned failures_count = 0;
     for (uint64_t seed = first; seed < first + count; seed++) {
         struct author author;
         struct setup setup;
         write_history(&author, seed, probes_hosts, &setup);
         const char *failure = world_run(&setup);
-        if (failure != NULL) {
+        if (failure != nullptr) {
             failures_count++;
             print_message("RF_SIM_SEED=%llu: %s\n  %d registries, %d members: %s\n",
                           (unsigned long long)seed, failure, setup.slots_count, setup.members_count,
@@ -403,7 +403,7 @@ static void random_histories_keep_the_bounds(void **state)
     verdicts_count = 0;
     run_random_histories(true);
     print_message("with host probes, %d verdicts were checked\n", verdicts_count);
-    assert_true(verdicts_count > 0 || getenv("RF_SIM_SEED") != NULL);
+    assert_true(verdicts_count > 0 || getenv("RF_SIM_SEED") != nullptr);
 }
 
 int main(void)
@@ -415,5 +415,5 @@ int main(void)
         tests[i] = (struct CMUnitTest){
             .name = histories[i].name, .test_func = holds, .initial_state = &histories[i].setup};
     }
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -135,7 +135,7 @@ static inline bool world_is_linked(const struct world *world, int a, int b)
 
 static inline bool world_is_awake(const struct world *world, int slot)
 {
-    return world->registries[slot].leases != NULL &&
+    return world->registries[slot].leases != nullptr &&
            world->registries[slot].wakes_ms <= world->now_ms;
 }
 

@@ -55,7 +55,7 @@ void rf_scenario_bootstrap(struct rf_run *run)
     static const size_t sizes[] = {1000, 2000};
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
         size_t members = run->has_members ? run->members : sizes[i];
-        struct rf_samples seconds = {0};
+        struct rf_samples seconds = {};
         uint64_t bytes_max = 0;
         for (size_t k = 0; k < run->seeds; k++) {
             rf_run_progress(run, k, run->seeds, "starts of %zu", members);

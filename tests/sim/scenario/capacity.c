@@ -76,7 +76,7 @@ static void measure_node(struct rf_run *run)
     for (size_t i = 1; i < run->members; i++) {
         rf_sim_crash(&sim, i); /* the joins end before the registry notices */
     }
-    struct joins joins = {0};
+    struct joins joins = {};
     for (size_t i = 0; i < JOINS; i++) {
         join_once(&sim, &joins);
     }
@@ -194,7 +194,7 @@ static void report_delays(struct rf_run *run, const struct rf_sim *sim, struct p
             rf_run_figure(run, rf_samples_percentile(seconds, 100), "s", "worst");
         }
         rf_samples_fini(seconds);
-        *seconds = (struct rf_samples){0};
+        *seconds = (struct rf_samples){};
     }
     struct rf_serf_stats stats;
     rf_serf_get_stats(sim->nodes[0].serf, &stats);
@@ -234,7 +234,7 @@ static void measure_cluster(struct rf_run *run)
     rf_run_formed(&sim, run->members);
     struct phase phase = {.events = calloc(RF_SIM_NODES_MAX, sizeof(struct event)),
                           .next = REGISTRIES};
-    RF_ASSERT(phase.events != NULL);
+    RF_ASSERT(phase.events != nullptr);
     sim.on_member = on_member;
     sim.on_member_context = &phase;
     run_phase(run, &sim, &phase, 0);

@@ -36,7 +36,7 @@ static void change_one(struct rf_sim *sim)
 {
     char role[32];
     size_t index = rf_random_below(&sim->random, sim->nodes_count);
-    if (sim->nodes[index].serf != NULL) {
+    if (sim->nodes[index].serf != nullptr) {
         (void)snprintf(role, sizeof(role), "at %llu", (unsigned long long)sim->now_ns);
         rf_sim_set_meta(sim, index, role);
     }
@@ -52,7 +52,7 @@ static void start_again(struct rf_sim *sim, void *context)
 static void crash_one(struct rf_sim *sim, struct rf_watch *watch, struct rf_joining *joinings)
 {
     size_t index = SEEDS_OF_ALL + rf_random_below(&sim->random, sim->nodes_count - SEEDS_OF_ALL);
-    if (sim->nodes[index].serf == NULL) {
+    if (sim->nodes[index].serf == nullptr) {
         return;
     }
     rf_sim_kill(sim, index);
@@ -81,7 +81,7 @@ static void run_one(struct rf_run *run, size_t i, uint32_t corrupt_percent, stru
     rf_watch_begin(&watch, &sim, 0);
     uint64_t start_ns = sim.now_ns;
     struct rf_joining *joinings = calloc(run->members, sizeof(*joinings));
-    RF_ASSERT(joinings != NULL);
+    RF_ASSERT(joinings != nullptr);
     for (size_t k = 0; k < run->members; k++) {
         joinings[k] = (struct rf_joining){.index = k, .seeds_count = SEEDS_OF_ALL};
         rf_sim_at(&sim, start_ns + rf_random_below(&sim.random, RF_SIM_S), rf_joining_step,
@@ -111,9 +111,9 @@ void rf_scenario_corrupt(struct rf_run *run)
 {
     static const uint32_t percents[] = {1, 10, 25};
     enum { PERCENTS = sizeof(percents) / sizeof(percents[0]) };
-    struct account all = {0};
+    struct account all = {};
     for (size_t k = 0; k < PERCENTS; k++) {
-        struct account account = {0};
+        struct account account = {};
         for (size_t i = 0; i < run->seeds; i++) {
             rf_run_progress(run, k * run->seeds + i, PERCENTS * run->seeds, "%u %%", percents[k]);
             run_one(run, i, percents[k], &account);

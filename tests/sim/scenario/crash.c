@@ -69,7 +69,7 @@ struct figures {
 
 static struct figures run_all(struct rf_run *run, void (*end)(struct rf_sim *sim, size_t index))
 {
-    struct figures figures = {0};
+    struct figures figures = {};
     for (size_t i = 0; i < run->seeds; i++) {
         rf_run_progress(run, i, run->seeds, "crashes");
         struct crash crash = run_one(run, rf_run_seed(run, i), end);

@@ -84,7 +84,7 @@ static void cut_links(struct rf_run *run, size_t members, uint64_t seed, struct 
 
 void rf_scenario_cuts(struct rf_run *run)
 {
-    struct account account = {0};
+    struct account account = {};
     for (size_t i = 0; i < run->seeds; i++) {
         for (size_t members = 2; members <= run->members; members++) {
             rf_run_progress(run, i, run->seeds, "n %zu, %zu cuts", members, account.cuts);

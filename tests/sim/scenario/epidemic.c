@@ -131,7 +131,7 @@ void rf_scenario_epidemic(struct rf_run *run)
     for (size_t size = 0; size < sizes_count; size++) {
         size_t members = run->has_members ? run->members : sizes[size];
         for (size_t k = 0; k < LOSSES; k++) {
-            struct sums sums = {0};
+            struct sums sums = {};
             for (size_t i = 0; i < run->seeds; i++) {
                 rf_run_progress(run, i, run->seeds, "n %zu, %u %% loss", members,
                                 losses_percent[k]);

@@ -94,7 +94,7 @@ static void run_one(struct rf_run *run, size_t i, bool toggles, bool is_in, stru
 
 static void run_direction(struct rf_run *run, bool toggles, bool is_in)
 {
-    struct sums sums = {0};
+    struct sums sums = {};
     for (size_t i = 0; i < run->seeds; i++) {
         run_one(run, i, toggles, is_in, &sums);
     }

@@ -119,7 +119,7 @@ static void silence(struct rf_run *run, size_t i, size_t part, struct account *a
 void rf_scenario_isolated(struct rf_run *run)
 {
     RF_ASSERT(run->members >= 4 * REGISTRIES);
-    struct account account = {0};
+    struct account account = {};
     for (size_t i = 0; i < run->seeds; i++) {
         rf_run_progress(run, i, run->seeds, "isolated");
         cut_one_off(run, i, &account);

@@ -29,7 +29,7 @@ static void run_one(struct rf_run *run, size_t i, struct account *account)
     rf_watch_begin(&watch, &sim, 0);
     uint64_t start_ns = sim.now_ns;
     struct rf_joining *joinings = calloc(run->members, sizeof(*joinings));
-    RF_ASSERT(joinings != NULL);
+    RF_ASSERT(joinings != nullptr);
     for (size_t k = 1; k < run->members; k++) {
         /* the first node is the only seed */
         joinings[k] = (struct rf_joining){.index = k, .seeds_count = 1};
@@ -53,7 +53,7 @@ static void run_one(struct rf_run *run, size_t i, struct account *account)
 
 void rf_scenario_lossy(struct rf_run *run)
 {
-    struct account account = {0};
+    struct account account = {};
     for (size_t i = 0; i < run->seeds; i++) {
         run_one(run, i, &account);
     }

@@ -84,7 +84,7 @@ static void report_deaths(struct rf_run *run, size_t members, size_t registries_
                           size_t alive_count, uint64_t *false_deaths)
 {
     for (int is_refused = 1; is_refused >= 0; is_refused--) {
-        struct rf_samples samples = {0};
+        struct rf_samples samples = {};
         for (size_t i = 0; i < run->seeds; i++) {
             struct failure_counts counts = {.registries_count = registries_count,
                                             .alive_count = alive_count};
@@ -126,7 +126,7 @@ static struct leave leave_among_dead(struct rf_run *run, size_t seed_index, size
         if (isinf(leave.known_s) && known_count == alive_count - 1) {
             leave.known_s = seconds_since(&sim, start_ns);
         }
-        if (sim.nodes[leaver].serf != NULL && sim.nodes[leaver].has_left) {
+        if (sim.nodes[leaver].serf != nullptr && sim.nodes[leaver].has_left) {
             leave.returned_s = seconds_since(&sim, start_ns);
             leave.is_confirmed = sim.nodes[leaver].leave_code == 0;
             rf_sim_kill(&sim, leaver);
@@ -138,8 +138,8 @@ static struct leave leave_among_dead(struct rf_run *run, size_t seed_index, size
 
 static void report_leaves(struct rf_run *run, size_t members, size_t alive_count)
 {
-    struct rf_samples known = {0};
-    struct rf_samples returned = {0};
+    struct rf_samples known = {};
+    struct rf_samples returned = {};
     double unheard = 0;
     for (size_t i = 0; i < run->seeds; i++) {
         rf_run_progress(run, i, run->seeds, "a leave among %zu dead", members - alive_count);

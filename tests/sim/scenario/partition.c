@@ -13,10 +13,10 @@ enum { CUTS = sizeof(cuts_s) / sizeof(cuts_s[0]), HEAL_LIMIT_S = 300 };
 
 void rf_scenario_partition(struct rf_run *run)
 {
-    struct rf_samples all = {0};
+    struct rf_samples all = {};
     size_t not_healed = 0;
     for (size_t k = 0; k < CUTS; k++) {
-        struct rf_samples seconds = {0};
+        struct rf_samples seconds = {};
         for (size_t i = 0; i < run->seeds; i++) {
             rf_run_progress(run, k * run->seeds + i, CUTS * run->seeds, "partitions of %llu s",
                             (unsigned long long)cuts_s[k]);

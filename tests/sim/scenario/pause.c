@@ -56,7 +56,7 @@ void rf_scenario_pause(struct rf_run *run)
 {
     size_t groups[] = {1, run->members / 8 > 1 ? run->members / 8 : 2, run->members / 2};
     enum { GROUPS = sizeof(groups) / sizeof(groups[0]) };
-    struct account account = {0};
+    struct account account = {};
     for (size_t k = 0; k < PAUSES; k++) {
         for (size_t group = 0; group < GROUPS; group++) {
             for (size_t i = 0; i < run->seeds; i++) {

@@ -72,7 +72,7 @@ static void damage(struct rf_sim *sim, uint8_t *bytes, size_t *size)
 static void take_snapshot(struct rf_sim *sim, void *context)
 {
     struct process *process = context;
-    uint8_t *bytes = NULL;
+    uint8_t *bytes = nullptr;
     size_t size = 0;
     int code = rf_serf_snapshot(sim->nodes[process->index].serf, &bytes, &size);
     RF_ASSERT(code == 0);
@@ -120,7 +120,7 @@ static void start_process(struct rf_sim *sim, void *context)
     struct process *process = context;
     sim->config.restore = &process->snapshot;
     rf_sim_start_node(sim, process->index, sim->nodes[process->index].name);
-    sim->config.restore = NULL;
+    sim->config.restore = nullptr;
     join_step(sim, process);
 }
 
@@ -174,7 +174,7 @@ static void end_others(struct rf_sim *sim, const struct kind *kind, const struct
 static void end_left(struct rf_sim *sim)
 {
     for (size_t i = 0; i < sim->nodes_count; i++) {
-        if (sim->nodes[i].serf != NULL && sim->nodes[i].has_left) {
+        if (sim->nodes[i].serf != nullptr && sim->nodes[i].has_left) {
             rf_sim_kill(sim, i);
         }
     }
@@ -203,7 +203,7 @@ static double run_one(struct rf_run *run, size_t i, const struct kind *kind,
     struct rf_watch watch;
     rf_watch_begin(&watch, &sim, count);
     struct process *processes = calloc(count, sizeof(*processes));
-    RF_ASSERT(processes != NULL);
+    RF_ASSERT(processes != nullptr);
     uint64_t last_ns = plan(&sim, kind, &watch, processes);
     sim.network.loss_ppm = kind->loss_percent * RF_SIM_PERCENT;
     rf_sim_run(&sim, 5 * RF_SIM_S);
@@ -228,9 +228,9 @@ static double run_one(struct rf_run *run, size_t i, const struct kind *kind,
 
 void rf_scenario_restart(struct rf_run *run)
 {
-    struct account account = {0};
+    struct account account = {};
     for (size_t k = 0; k < KINDS; k++) {
-        struct rf_samples seconds = {0};
+        struct rf_samples seconds = {};
         for (size_t i = 0; i < run->seeds; i++) {
             rf_run_progress(run, k * run->seeds + i, KINDS * run->seeds, "%s", kinds[k].name);
             double healed_s = run_one(run, i, &kinds[k], &account);

@@ -98,7 +98,7 @@ static struct outcome run_one(struct rf_run *run, size_t i, const struct cell *c
     struct rf_watch watch;
     rf_watch_begin(&watch, &sim, cell->slow_count);
     struct stall *stalls = calloc(cell->slow_count, sizeof(*stalls));
-    RF_ASSERT(stalls != NULL);
+    RF_ASSERT(stalls != nullptr);
     begin_stalls(&sim, &watch, cell, i, sim.now_ns + run->duration_ns, stalls);
     struct rf_sim_traffic before = rf_sim_traffic(&sim);
     rf_sim_run(&sim, run->duration_ns);
@@ -149,7 +149,7 @@ struct grid {
 
 static void run_row(struct rf_run *run, size_t row, bool is_process, struct grid *grid)
 {
-    struct outcome sums[2] = {{0}};
+    struct outcome sums[2] = {{}};
     for (size_t k = 0; k < STALLS; k++) {
         for (size_t i = 0; i < run->seeds; i++) {
             rf_run_progress(run, (row * STALLS + k) * run->seeds + i,
@@ -174,7 +174,7 @@ static void run_row(struct rf_run *run, size_t row, bool is_process, struct grid
 
 static void run_grid(struct rf_run *run, bool is_process, const char *kind)
 {
-    struct grid grid = {0};
+    struct grid grid = {};
     for (size_t row = 0; row < SLOW_COUNTS; row++) {
         if (slow_counts[row] <= run->members / 4) {
             run_row(run, row, is_process, &grid);
@@ -210,7 +210,7 @@ static void run_often(struct rf_run *run, bool is_process, const char *kind)
     struct cell cell = {
         .slow_count = run->members / 8, .stall_ns = 8192 * RF_SIM_MS, .is_process = is_process};
     double clean = 0;
-    struct outcome sum = {0};
+    struct outcome sum = {};
     for (size_t i = 0; i < run->seeds; i++) {
         rf_run_progress(run, i, run->seeds, "%s", kind);
         struct outcome outcome = run_one(run, i, &cell);

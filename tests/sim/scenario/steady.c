@@ -12,7 +12,7 @@ static void crash(struct rf_sim *sim, void *context)
 {
     (void)context;
     size_t index = rf_random_below(&sim->random, sim->nodes_count);
-    while (sim->nodes[index].serf == NULL) {
+    while (sim->nodes[index].serf == nullptr) {
         index = (index + 1) % sim->nodes_count;
     }
     rf_sim_kill(sim, index);
@@ -21,7 +21,7 @@ static void crash(struct rf_sim *sim, void *context)
 void rf_scenario_steady(struct rf_run *run)
 {
     enum { STEPS = 20 };
-    struct rf_samples rates = {0};
+    struct rf_samples rates = {};
     double packets = 0;
     double stream_bytes = 0;
     double false_deaths = 0;
@@ -34,7 +34,7 @@ void rf_scenario_steady(struct rf_run *run)
         struct rf_sim_traffic before = rf_sim_traffic(&sim);
         size_t crashes = run->members > 2 * CRASHES ? CRASHES : 0;
         for (size_t k = 0; k < crashes; k++) {
-            rf_sim_at(&sim, sim.now_ns + run->duration_ns * k / CRASHES, crash, NULL);
+            rf_sim_at(&sim, sim.now_ns + run->duration_ns * k / CRASHES, crash, nullptr);
         }
         for (size_t k = 0; k < STEPS; k++) {
             rf_run_progress(run, i, run->seeds, "%zu%%", 100 * k / STEPS);
@@ -50,7 +50,7 @@ void rf_scenario_steady(struct rf_run *run)
         double healed_s = rf_run_heal(&sim, 300 * RF_SIM_S);
         equal_after_s = healed_s > equal_after_s ? healed_s : equal_after_s;
         for (size_t k = 0; k < sim.nodes_count; k++) {
-            if (sim.nodes[k].serf != NULL) {
+            if (sim.nodes[k].serf != nullptr) {
                 double failed = (double)sim.nodes[k].changes[RF_MEMBER_CHANGE_FAILED];
                 false_deaths += failed > (double)crashes ? failed - (double)crashes : 0;
             }

@@ -65,7 +65,7 @@ static double run_one(struct rf_run *run, size_t i, const struct storm *storm)
     rf_run_formed(&sim, run->members);
     grow_old(&sim);
     struct rf_joining *joinings = calloc(run->members, sizeof(*joinings));
-    RF_ASSERT(joinings != NULL);
+    RF_ASSERT(joinings != nullptr);
     uint64_t last_ns = sim.now_ns;
     for (size_t k = 0; k < run->members; k++) {
         uint64_t end_ns = sim.now_ns + rf_random_below(&sim.random, storm->spread_ns);
@@ -90,7 +90,7 @@ void rf_scenario_storm(struct rf_run *run)
 {
     size_t stuck = 0;
     for (size_t k = 0; k < STORMS; k++) {
-        struct rf_samples seconds = {0};
+        struct rf_samples seconds = {};
         for (size_t i = 0; i < run->seeds; i++) {
             rf_run_progress(run, k * run->seeds + i, STORMS * run->seeds, "%s", storms[k].name);
             double healed_s = run_one(run, i, &storms[k]);

@@ -49,7 +49,7 @@ static void update_one(struct rf_sim *sim, size_t subjects, struct rf_samples *s
     (void)snprintf(role, sizeof(role), "changed at %llu", (unsigned long long)sim->now_ns);
     rf_sim_set_meta(sim, update.subject, role);
     rf_sim_run(sim, WAIT_S * RF_SIM_S);
-    sim->on_member = NULL;
+    sim->on_member = nullptr;
     for (size_t i = update.known; i < sim->nodes_count - 1; i++) {
         rf_samples_add(seconds, (double)INFINITY);
     }
@@ -84,7 +84,7 @@ static void form_in_part(struct rf_sim *sim, size_t members)
 static void run_size(struct rf_run *run, size_t members)
 {
     enum { REST_S = 3 };
-    struct rf_samples seconds = {0};
+    struct rf_samples seconds = {};
     struct rf_sim sim;
     rf_run_begin(run, &sim, run->seed);
     sim.checks_beliefs = members <= 4096;

@@ -43,7 +43,7 @@ static int time_out_repeatedly(const char *registries)
     must(setrlimit(RLIMIT_NOFILE, &(struct rlimit){32, 32}));
     struct regfast_client *client = open_client(registries, 5);
     for (int i = 0; i < 50; i++) {
-        (void)regfast_ping(client, NULL, error, sizeof(error));
+        (void)regfast_ping(client, nullptr, error, sizeof(error));
     }
     must(dup(STDIN_FILENO));
     regfast_close(client);
@@ -55,10 +55,10 @@ static int time_out_repeatedly(const char *registries)
 static int fork_in_lookup(const char *registries)
 {
     struct regfast_client *client = open_client(registries, 200);
-    (void)regfast_ping(client, NULL, NULL, 0);
+    (void)regfast_ping(client, nullptr, nullptr, 0);
     (void)getchar();
     if (fork() == 0) {
-        while (regfast_ping(client, NULL, NULL, 0) < 0) {
+        while (regfast_ping(client, nullptr, nullptr, 0) < 0) {
         }
         _exit(0);
     }
@@ -74,14 +74,14 @@ static void join(const char *registries, const char *keyring_file)
     const struct regfast_gossip_options gossip = {
         .size = sizeof(gossip), .bind = "127.0.0.1:0", .keyring_file = keyring_file};
     const struct regfast_lease_options lease = {.size = sizeof(lease)};
-    const struct regfast_register_options options = {.size = sizeof(options),
-                                                     .id = "a",
-                                                     .group = "web",
-                                                     .addr = "10.0.0.1:80",
-                                                     .registries = registries,
-                                                     .gossip =
-                                                         keyring_file != NULL ? &gossip : NULL,
-                                                     .lease = keyring_file != NULL ? NULL : &lease};
+    const struct regfast_register_options options = {
+        .size = sizeof(options),
+        .id = "a",
+        .group = "web",
+        .addr = "10.0.0.1:80",
+        .registries = registries,
+        .gossip = keyring_file != nullptr ? &gossip : nullptr,
+        .lease = keyring_file != nullptr ? nullptr : &lease};
     must(regfast_register(&options, &registration, error, sizeof(error)));
     must(regfast_registration_wait(registration, TIMEOUT_MS, error, sizeof(error)));
 }

@@ -27,13 +27,13 @@ static int setup(void **state)
 {
     (void)state;
     struct rf_error err;
-    if (served_start(&served, NULL, io, &err) < 0) {
+    if (served_start(&served, nullptr, io, &err) < 0) {
         return -1;
     }
     served_put_standard(&served);
     served_publish(&served);
     error[0] = '\0';
-    return regfast_open(served.addr, NULL, &client, error, sizeof(error));
+    return regfast_open(served.addr, nullptr, &client, error, sizeof(error));
 }
 
 static int teardown(void **state)
@@ -52,7 +52,7 @@ static const char *expected_owner(const char *group, const void *key, size_t key
     assert_non_null(found);
     uint64_t hash = rf_placement_spec_hash(catalog->default_spec, key, key_size);
     const struct rf_member *owner = rf_group_owner(found, hash);
-    return owner != NULL ? owner->id : "nobody";
+    return owner != nullptr ? owner->id : "nobody";
 }
 
 static void client_matches_as_the_catalog_does(void **state)
@@ -67,7 +67,7 @@ static void client_matches_as_the_catalog_does(void **state)
         assert_memory_equal(owner.addr, "10.0.0.", 7);
         assert_true(owner.version > 1);
     }
-    assert_int_equal(regfast_match(client, "web", NULL, 0, &owner, NULL, 0), 0);
+    assert_int_equal(regfast_match(client, "web", nullptr, 0, &owner, nullptr, 0), 0);
     assert_string_equal(owner.id, expected_owner("web", "", 0));
     assert_string_equal(regfast_last_registry(client), served.addr);
 }
@@ -88,9 +88,9 @@ static void client_matches_many_keys_in_one_call_and_in_several_requests(void **
     for (size_t i = 0; i < KEYS_COUNT; i++) {
         assert_string_equal(owners[i].id, expected_owner("web", keys[i].data, keys[i].size));
     }
-    assert_int_equal(regfast_match_many(client, "web", keys, 0, owners, NULL, 0), 0);
-    assert_int_equal(regfast_match_many(client, "web", NULL, 0, NULL, NULL, 0), 0);
-    assert_int_equal(regfast_match_many(client, "web", keys, 1, NULL, NULL, 0), -EINVAL);
+    assert_int_equal(regfast_match_many(client, "web", keys, 0, owners, nullptr, 0), 0);
+    assert_int_equal(regfast_match_many(client, "web", nullptr, 0, nullptr, nullptr, 0), 0);
+    assert_int_equal(regfast_match_many(client, "web", keys, 1, nullptr, nullptr, 0), -EINVAL);
 }
 
 static void client_matches_keys_of_the_largest_size(void **state)
@@ -105,8 +105,8 @@ static void client_matches_keys_of_the_largest_size(void **state)
     for (size_t i = 0; i < 3; i++) {
         assert_string_equal(owners[i].id, expected_owner("web", keys[i].data, keys[i].size));
     }
-    assert_int_equal(regfast_owners(client, "web", large, REGFAST_KEY_SIZE_MAX, 1, owners, NULL, 0),
-                     1);
+    assert_int_equal(
+        regfast_owners(client, "web", large, REGFAST_KEY_SIZE_MAX, 1, owners, nullptr, 0), 1);
     assert_int_equal(
         regfast_match(client, "web", large, REGFAST_KEY_SIZE_MAX + 1, owners, error, sizeof(error)),
         -EINVAL);
@@ -121,13 +121,13 @@ static void client_owners_are_distinct_and_begin_with_the_match(void **state)
     struct regfast_owner owner;
     assert_int_equal(regfast_owners(client, "web", "alice", 5, 10, owners, error, sizeof(error)),
                      3);
-    assert_int_equal(regfast_match(client, "web", "alice", 5, &owner, NULL, 0), 0);
+    assert_int_equal(regfast_match(client, "web", "alice", 5, &owner, nullptr, 0), 0);
     assert_string_equal(owners[0].id, owner.id);
     assert_string_not_equal(owners[0].id, owners[1].id);
     assert_string_not_equal(owners[1].id, owners[2].id);
     assert_string_not_equal(owners[0].id, owners[2].id);
-    assert_int_equal(regfast_owners(client, "web", "alice", 5, 2, owners, NULL, 0), 2);
-    assert_int_equal(regfast_owners(client, "web", "alice", 5, 0, owners, NULL, 0), -EINVAL);
+    assert_int_equal(regfast_owners(client, "web", "alice", 5, 2, owners, nullptr, 0), 2);
+    assert_int_equal(regfast_owners(client, "web", "alice", 5, 0, owners, nullptr, 0), -EINVAL);
     assert_int_equal(regfast_owners(client, "web", "alice", 5, 1025, owners, error, sizeof(error)),
                      -EINVAL);
     assert_string_equal(error, "1025 owners: allowed 1..1024");
@@ -153,11 +153,11 @@ static void client_lists_members_with_their_states(void **state)
 
     /* A group that all have left is still a group, but has nobody to match. */
     struct regfast_owner owner;
-    assert_int_equal(regfast_members(client, "gone", &list, NULL, 0), 0);
+    assert_int_equal(regfast_members(client, "gone", &list, nullptr, 0), 0);
     assert_int_equal(list->count, 1);
     assert_int_equal(list->members[0]->state, REGFAST_MEMBER_LEFT);
     regfast_member_list_free(list);
-    assert_int_equal(regfast_match(client, "gone", "k", 1, &owner, NULL, 0), REGFAST_ENOTFOUND);
+    assert_int_equal(regfast_match(client, "gone", "k", 1, &owner, nullptr, 0), REGFAST_ENOTFOUND);
 }
 
 static void client_lists_of_many_pages_are_complete_and_in_order(void **state)
@@ -205,7 +205,7 @@ static const struct regfast_info *find_info(const struct regfast_info_list *list
         }
     }
     fail_msg("no '%s' in info", name);
-    return NULL;
+    return nullptr;
 }
 
 static void client_info_says_what_the_document_promises(void **state)
@@ -232,7 +232,7 @@ static void client_pings_and_says_how_long_it_took(void **state)
     uint64_t time_ns = 0;
     assert_int_equal(regfast_ping(client, &time_ns, error, sizeof(error)), 0);
     assert_true(time_ns > 0);
-    assert_int_equal(regfast_ping(client, NULL, NULL, 0), 0);
+    assert_int_equal(regfast_ping(client, nullptr, nullptr, 0), 0);
 }
 
 static void client_errors_name_server_and_group_and_leave_the_answer_alone(void **state)
@@ -247,11 +247,11 @@ static void client_errors_name_server_and_group_and_leave_the_answer_alone(void 
     assert_memory_equal(&owner, &before, sizeof(owner));
     assert_memory_equal(error, "group 'nowhere': ", 17);
     assert_non_null(strstr(error, served.addr));
-    struct regfast_member_list *list = NULL;
-    assert_int_equal(regfast_members(client, "nowhere", &list, NULL, 0), REGFAST_ENOTFOUND);
+    struct regfast_member_list *list = nullptr;
+    assert_int_equal(regfast_members(client, "nowhere", &list, nullptr, 0), REGFAST_ENOTFOUND);
     assert_null(list);
     /* The connection goes on. */
-    assert_int_equal(regfast_match(client, "web", "k", 1, &owner, NULL, 0), 0);
+    assert_int_equal(regfast_match(client, "web", "k", 1, &owner, nullptr, 0), 0);
 }
 
 static void client_refuses_bad_arguments_with_a_text(void **state)
@@ -261,19 +261,19 @@ static void client_refuses_bad_arguments_with_a_text(void **state)
     char name[300];
     memset(name, 'g', sizeof(name) - 1);
     name[sizeof(name) - 1] = '\0';
-    assert_int_equal(regfast_match(NULL, "web", "k", 1, &owner, error, sizeof(error)), -EINVAL);
+    assert_int_equal(regfast_match(nullptr, "web", "k", 1, &owner, error, sizeof(error)), -EINVAL);
     assert_string_equal(error, "the client is NULL");
     assert_int_equal(regfast_match(client, "", "k", 1, &owner, error, sizeof(error)), -EINVAL);
-    assert_int_equal(regfast_match(client, NULL, "k", 1, &owner, NULL, 0), -EINVAL);
+    assert_int_equal(regfast_match(client, nullptr, "k", 1, &owner, nullptr, 0), -EINVAL);
     assert_int_equal(regfast_match(client, name, "k", 1, &owner, error, sizeof(error)), -EINVAL);
     assert_string_equal(error, "group name is too long: allowed 1..255 bytes");
-    assert_int_equal(regfast_match(client, "web", NULL, 1, &owner, NULL, 0), -EINVAL);
-    assert_int_equal(regfast_match(client, "web", "k", 1, NULL, NULL, 0), -EINVAL);
-    assert_int_equal(regfast_groups(client, NULL, NULL, 0), -EINVAL);
-    assert_int_equal(regfast_info(client, NULL, NULL, 0), -EINVAL);
+    assert_int_equal(regfast_match(client, "web", nullptr, 1, &owner, nullptr, 0), -EINVAL);
+    assert_int_equal(regfast_match(client, "web", "k", 1, nullptr, nullptr, 0), -EINVAL);
+    assert_int_equal(regfast_groups(client, nullptr, nullptr, 0), -EINVAL);
+    assert_int_equal(regfast_info(client, nullptr, nullptr, 0), -EINVAL);
     /* A text is cut at the caller's buffer. */
     char small[5];
-    assert_int_equal(regfast_match(NULL, "web", "k", 1, &owner, small, sizeof(small)), -EINVAL);
+    assert_int_equal(regfast_match(nullptr, "web", "k", 1, &owner, small, sizeof(small)), -EINVAL);
     assert_string_equal(small, "the ");
 }
 
@@ -304,7 +304,7 @@ static void client_goes_to_the_next_registry_when_its_own_ends(void **state)
     struct regfast_client *both;
     struct regfast_owner owner;
     char registries[80];
-    assert_int_equal(served_start(&other, NULL, io, &err), 0);
+    assert_int_equal(served_start(&other, nullptr, io, &err), 0);
     served_put(&other, "web", "other", "o", 1, RF_MEMBER_ALIVE);
     served_publish(&other);
     (void)snprintf(registries, sizeof(registries), "%s,%s", other.addr, served.addr);
@@ -340,7 +340,7 @@ static void client_in_a_child_process_has_a_connection_of_its_own(void **state)
     assert_int_equal(regfast_match(client, "web", "k", 1, &owner, error, sizeof(error)), 0);
     pid_t child = fork();
     if (child == 0) {
-        int code = regfast_match(client, "web", "k", 1, &owner, NULL, 0);
+        int code = regfast_match(client, "web", "k", 1, &owner, nullptr, 0);
         _exit(code < 0 ? 1 : 0);
     }
     int status = 0;
@@ -361,14 +361,14 @@ static void *churn(void *argument)
         served_put(&served, "web", "web-9", (i & 1) != 0 ? "a" : "b", 1, RF_MEMBER_ALIVE);
         served_publish(&served);
     }
-    return NULL;
+    return nullptr;
 }
 
 static void client_lists_are_of_one_version_while_the_group_changes(void **state)
 {
     (void)state;
     struct churn control = {.is_done = false};
-    assert_int_equal(pthread_create(&control.thread, NULL, churn, &control), 0);
+    assert_int_equal(pthread_create(&control.thread, nullptr, churn, &control), 0);
     for (int i = 0; i < 50; i++) {
         struct regfast_member_list *list;
         int code = regfast_members(client, "web", &list, error, sizeof(error));
@@ -377,7 +377,7 @@ static void client_lists_are_of_one_version_while_the_group_changes(void **state
         regfast_member_list_free(list);
     }
     atomic_store(&control.is_done, true);
-    assert_int_equal(pthread_join(control.thread, NULL), 0);
+    assert_int_equal(pthread_join(control.thread, nullptr), 0);
 }
 
 int main(int argc, char **argv)
@@ -387,7 +387,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: test_client uring|epoll\n");
         return 2;
     }
-    int code = served_start(&served, NULL, io, &err);
+    int code = served_start(&served, nullptr, io, &err);
     if (code < 0) {
         fprintf(stderr, "%s\n", err.text);
         return io == RF_IO_URING ? 77 : 1; /* this kernel or container has no io_uring */
@@ -418,5 +418,5 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup_teardown(client_lists_are_of_one_version_while_the_group_changes,
                                         setup, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -42,8 +42,8 @@ static void open_client(const char *registries)
 static void begin(enum rf_cluster_state cluster_state, enum rf_cluster_state other)
 {
     char registries[80];
-    served_begin(&first, NULL);
-    served_begin(&second, NULL);
+    served_begin(&first, nullptr);
+    served_begin(&second, nullptr);
     served_put(&second, "db", "db-1", "10.0.2.1:80", 100, RF_MEMBER_ALIVE);
     set_cluster_state(&first, cluster_state);
     set_cluster_state(&second, other);
@@ -112,7 +112,7 @@ static void registry_that_is_alone_is_preferred_to_a_stale_one(void **state)
         served_stop(alone);
         answered_by("web", stale);
         assert_int_equal(regfast_last_cluster_state(client), REGFAST_CLUSTER_STALE);
-        served_begin(alone, NULL);
+        served_begin(alone, nullptr);
         end();
     }
 }
@@ -217,7 +217,7 @@ static void copy_follows_a_registry_that_is_alone_if_none_is_current(void **stat
     assert_int_equal(regfast_watch_status(watch, &status), 0);
     struct rf_member member = *rf_member_table_find(second.table, "db", "db-1");
     member.meta = "rack=b\n";
-    assert_int_equal(rf_member_table_put(second.table, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(second.table, &member, nullptr), 1);
     served_publish(&second);
     assert_int_equal(regfast_watch_wait(watch, status.updates, TIMEOUT_MS, error, sizeof(error)),
                      0);
@@ -266,5 +266,5 @@ int main(int argc, char **argv)
         cmocka_unit_test(copy_of_a_group_that_cannot_be_known_stays_empty),
     };
     served_choose_io(argc, argv);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -42,9 +42,9 @@ static char error[REGFAST_ERROR_SIZE];
 static void open_client(const struct regfast_options *options)
 {
     all[0] = '\0';
-    served_begin(&oracle, NULL);
+    served_begin(&oracle, nullptr);
     for (int i = 0; i < REGISTRIES_COUNT; i++) {
-        served_begin(&registries[i], NULL);
+        served_begin(&registries[i], nullptr);
         (void)snprintf(all + strlen(all), sizeof(all) - strlen(all), "%s%s", i > 0 ? "," : "",
                        registries[i].addr);
     }
@@ -86,7 +86,7 @@ static int current(void)
 static void call_after_its_registry_ended_is_answered_by_another(void **state)
 {
     (void)state;
-    open_client(NULL);
+    open_client(nullptr);
     for (int i = 0; i < RESTARTS_COUNT; i++) {
         match_is_right(&i, sizeof(i));
         struct served *used = &registries[current()];
@@ -116,7 +116,7 @@ static void *restart(void *context)
         served_sleep_ms(RESTART_MS);
     }
     atomic_store(&restarts->is_done, true);
-    return NULL;
+    return nullptr;
 }
 
 static void calls_during_rolling_restarts_are_all_answered(void **state)
@@ -124,8 +124,8 @@ static void calls_during_rolling_restarts_are_all_answered(void **state)
     (void)state;
     struct restarts restarts = {.is_done = false};
     unsigned long long calls = 0;
-    open_client(NULL);
-    assert_int_equal(pthread_create(&restarts.thread, NULL, restart, &restarts), 0);
+    open_client(nullptr);
+    assert_int_equal(pthread_create(&restarts.thread, nullptr, restart, &restarts), 0);
     while (!atomic_load(&restarts.is_done)) {
         struct regfast_owner owner;
         int code =
@@ -135,7 +135,7 @@ static void calls_during_rolling_restarts_are_all_answered(void **state)
         }
         calls++;
     }
-    assert_int_equal(pthread_join(restarts.thread, NULL), 0);
+    assert_int_equal(pthread_join(restarts.thread, nullptr), 0);
     assert_true(calls > RESTARTS_COUNT);
     close_client();
 }
@@ -144,7 +144,7 @@ static void clients_begin_with_any_registry_or_in_order(void **state)
 {
     (void)state;
     enum { CLIENTS_COUNT = 64 };
-    unsigned begun[REGISTRIES_COUNT] = {0};
+    unsigned begun[REGISTRIES_COUNT] = {};
     const struct regfast_options options = {.size = sizeof(options), .in_order = 1};
     open_client(&options);
     for (int i = 0; i < CLIENTS_COUNT; i++) {
@@ -155,7 +155,7 @@ static void clients_begin_with_any_registry_or_in_order(void **state)
     }
     for (int i = 0; i < CLIENTS_COUNT; i++) {
         regfast_close(client);
-        assert_int_equal(regfast_open(all, NULL, &client, error, sizeof(error)), 0);
+        assert_int_equal(regfast_open(all, nullptr, &client, error, sizeof(error)), 0);
         match_is_right("k", 1);
         begun[current()]++;
     }
@@ -171,7 +171,7 @@ static void registries_are_found_by_name_and_those_without_address_are_passed_ov
     (void)state;
     char by_name[80];
     const struct regfast_options options = {.size = sizeof(options), .in_order = 1};
-    open_client(NULL);
+    open_client(nullptr);
     regfast_close(client);
     struct served local;
     served_begin(&local, "127.0.0.1:0");
@@ -186,7 +186,7 @@ static void registries_are_found_by_name_and_those_without_address_are_passed_ov
     match_is_right("k", 1);
     close_client();
     struct regfast_owner owner;
-    assert_int_equal(regfast_open("nowhere.invalid:1", NULL, &client, error, sizeof(error)), 0);
+    assert_int_equal(regfast_open("nowhere.invalid:1", nullptr, &client, error, sizeof(error)), 0);
     assert_true(regfast_match(client, "web", "k", 1, &owner, error, sizeof(error)) < 0);
     assert_memory_equal(error, "nowhere.invalid:1: ", 19);
     regfast_close(client);
@@ -257,7 +257,7 @@ static void take(int count)
 static void submitted_requests_are_each_answered_once(void **state)
 {
     (void)state;
-    open_client(NULL);
+    open_client(nullptr);
     submit_all();
     take(SUBMITTED_COUNT);
     match_is_right("k", 1);
@@ -267,7 +267,7 @@ static void submitted_requests_are_each_answered_once(void **state)
 static void submitted_requests_go_elsewhere_when_their_registry_ends(void **state)
 {
     (void)state;
-    open_client(NULL);
+    open_client(nullptr);
     match_is_right("k", 1);
     struct served *used = &registries[current()];
     submit_all();
@@ -283,10 +283,12 @@ static void submitted_without_keys_is_done_at_once(void **state)
 {
     (void)state;
     struct regfast_completion done;
-    assert_int_equal(regfast_open("127.0.0.1:1", NULL, &client, error, sizeof(error)), 0);
-    assert_int_equal(regfast_match_many(client, "web", NULL, 0, owners, error, sizeof(error)), 0);
+    assert_int_equal(regfast_open("127.0.0.1:1", nullptr, &client, error, sizeof(error)), 0);
+    assert_int_equal(regfast_match_many(client, "web", nullptr, 0, owners, error, sizeof(error)),
+                     0);
     assert_int_equal(
-        regfast_submit_match_many(client, "web", NULL, 0, NULL, owners, error, sizeof(error)), 0);
+        regfast_submit_match_many(client, "web", nullptr, 0, nullptr, owners, error, sizeof(error)),
+        0);
     assert_int_equal(regfast_timeout_ms(client), 0);
     assert_int_equal(regfast_process(client, error, sizeof(error)), 1);
     assert_int_equal(regfast_next_completion(client, &done), 1);
@@ -302,9 +304,9 @@ static void submitted_requests_mix_with_calls_that_wait(void **state)
     (void)state;
     enum { KEYS_COUNT = 3 };
     struct regfast_owner many[KEYS_COUNT];
-    const struct regfast_key keys[KEYS_COUNT] = {{"a", 1}, {"b", 1}, {NULL, 0}};
+    const struct regfast_key keys[KEYS_COUNT] = {{"a", 1}, {"b", 1}, {nullptr, 0}};
     struct regfast_completion done;
-    open_client(NULL);
+    open_client(nullptr);
     assert_int_equal(regfast_submit_match_many(client, "web", keys, KEYS_COUNT, many, many, error,
                                                sizeof(error)),
                      0);
@@ -336,20 +338,20 @@ static void submitted_requests_are_bounded_and_may_be_abandoned(void **state)
     (void)state;
     static const char key[60 * 1000];
     int count = 0;
-    open_client(NULL);
-    while (regfast_submit_match(client, "web", &count, sizeof(count), &owners[0], NULL, error,
+    open_client(nullptr);
+    while (regfast_submit_match(client, "web", &count, sizeof(count), &owners[0], nullptr, error,
                                 sizeof(error)) == 0) {
         count++;
     }
     assert_int_equal(count, REGFAST_SUBMITTED_MAX);
     assert_int_equal(
-        regfast_submit_match(client, "web", "k", 1, &owners[0], NULL, error, sizeof(error)),
+        regfast_submit_match(client, "web", "k", 1, &owners[0], nullptr, error, sizeof(error)),
         REGFAST_EQUEUEFULL);
     assert_non_null(strstr(error, "4096 requests"));
     regfast_close(client);
-    assert_int_equal(regfast_open(all, NULL, &client, error, sizeof(error)), 0);
-    for (count = 0; regfast_submit_match(client, "web", key, sizeof(key), &owners[0], NULL, error,
-                                         sizeof(error)) == 0;) {
+    assert_int_equal(regfast_open(all, nullptr, &client, error, sizeof(error)), 0);
+    for (count = 0; regfast_submit_match(client, "web", key, sizeof(key), &owners[0], nullptr,
+                                         error, sizeof(error)) == 0;) {
         count++;
     }
     assert_int_equal(count, 16 * 1024 * 1024 / (sizeof(key) + 16));
@@ -360,9 +362,9 @@ static void submitted_requests_that_nobody_answers_say_why(void **state)
 {
     (void)state;
     struct regfast_completion done;
-    assert_int_equal(regfast_open("127.0.0.1:1", NULL, &client, error, sizeof(error)), 0);
+    assert_int_equal(regfast_open("127.0.0.1:1", nullptr, &client, error, sizeof(error)), 0);
     assert_int_equal(
-        regfast_submit_match(client, "web", "k", 1, &owners[0], NULL, error, sizeof(error)), 0);
+        regfast_submit_match(client, "web", "k", 1, &owners[0], nullptr, error, sizeof(error)), 0);
     while (regfast_process(client, error, sizeof(error)) == 0) {
         struct pollfd entry = {.fd = regfast_fd(client), .events = POLLIN};
         assert_true(poll(&entry, 1, regfast_timeout_ms(client)) >= 0);
@@ -378,29 +380,33 @@ static void submitting_misused_says_so(void **state)
     (void)state;
     static const struct regfast_key large[] = {{all, 60 * 1000}, {all, 60 * 1000}};
     struct regfast_completion done;
-    struct regfast_key keys[1025] = {{NULL, 0}};
-    assert_int_equal(regfast_open("127.0.0.1:1", NULL, &client, error, sizeof(error)), 0);
-    assert_int_equal(regfast_submit_match(NULL, "web", "k", 1, owners, NULL, error, sizeof(error)),
+    struct regfast_key keys[1025] = {{nullptr, 0}};
+    assert_int_equal(regfast_open("127.0.0.1:1", nullptr, &client, error, sizeof(error)), 0);
+    assert_int_equal(
+        regfast_submit_match(nullptr, "web", "k", 1, owners, nullptr, error, sizeof(error)),
+        -EINVAL);
+    assert_int_equal(regfast_submit_match(client, nullptr, "k", 1, owners, nullptr, nullptr, 0),
                      -EINVAL);
-    assert_int_equal(regfast_submit_match(client, NULL, "k", 1, owners, NULL, NULL, 0), -EINVAL);
-    assert_int_equal(regfast_submit_match(client, "web", NULL, 1, owners, NULL, NULL, 0), -EINVAL);
-    assert_int_equal(regfast_submit_match(client, "web", "k", 1, NULL, NULL, NULL, 0), -EINVAL);
-    assert_int_equal(regfast_submit_match_many(client, "web", keys, 1, NULL, NULL, NULL, 0),
+    assert_int_equal(regfast_submit_match(client, "web", nullptr, 1, owners, nullptr, nullptr, 0),
+                     -EINVAL);
+    assert_int_equal(regfast_submit_match(client, "web", "k", 1, nullptr, nullptr, nullptr, 0),
                      -EINVAL);
     assert_int_equal(
-        regfast_submit_match_many(client, "web", keys, 1025, owners, NULL, error, sizeof(error)),
+        regfast_submit_match_many(client, "web", keys, 1, nullptr, nullptr, nullptr, 0), -EINVAL);
+    assert_int_equal(
+        regfast_submit_match_many(client, "web", keys, 1025, owners, nullptr, error, sizeof(error)),
         REGFAST_ELIMIT);
     assert_string_equal(error, "1025 keys: the first 1024 of them fill a request");
     assert_int_equal(
-        regfast_submit_match_many(client, "web", large, 2, owners, NULL, error, sizeof(error)),
+        regfast_submit_match_many(client, "web", large, 2, owners, nullptr, error, sizeof(error)),
         REGFAST_ELIMIT);
-    assert_int_equal(regfast_next_completion(NULL, &done), -EINVAL);
-    assert_int_equal(regfast_next_completion(client, NULL), -EINVAL);
+    assert_int_equal(regfast_next_completion(nullptr, &done), -EINVAL);
+    assert_int_equal(regfast_next_completion(client, nullptr), -EINVAL);
     assert_int_equal(regfast_next_completion(client, &done), 0);
-    assert_int_equal(regfast_fd(NULL), -EINVAL);
-    assert_int_equal(regfast_timeout_ms(NULL), -1);
+    assert_int_equal(regfast_fd(nullptr), -EINVAL);
+    assert_int_equal(regfast_timeout_ms(nullptr), -1);
     assert_int_equal(regfast_timeout_ms(client), -1);
-    assert_int_equal(regfast_process(NULL, error, sizeof(error)), -EINVAL);
+    assert_int_equal(regfast_process(nullptr, error, sizeof(error)), -EINVAL);
     assert_string_equal(error, "the client is NULL");
     regfast_close(client);
 }
@@ -418,7 +424,7 @@ static void *call_often(void *context)
             return context;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void client_with_a_thread_is_called_from_several(void **state)
@@ -432,7 +438,7 @@ static void client_with_a_thread_is_called_from_several(void **state)
     open_client(&options);
     assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
     for (int i = 0; i < THREADS_COUNT; i++) {
-        assert_int_equal(pthread_create(&threads[i], NULL, call_often, client), 0);
+        assert_int_equal(pthread_create(&threads[i], nullptr, call_often, client), 0);
     }
     uint64_t updates = 0;
     for (int i = 0; i < 5; i++) {
@@ -468,14 +474,14 @@ static struct regfast_watch *unchanged;
 static void *wait_for_reply(void *result)
 {
     struct regfast_owner owner;
-    *(int *)result = regfast_match(client, "web", "k", 1, &owner, NULL, 0);
-    return NULL;
+    *(int *)result = regfast_match(client, "web", "k", 1, &owner, nullptr, 0);
+    return nullptr;
 }
 
 static void *wait_for_update(void *result)
 {
-    *(int *)result = regfast_watch_wait(unchanged, 0, TIMEOUT_MS, NULL, 0);
-    return NULL;
+    *(int *)result = regfast_watch_wait(unchanged, 0, TIMEOUT_MS, nullptr, 0);
+    return nullptr;
 }
 
 /* The registry is one that never replies. */
@@ -485,14 +491,14 @@ static void calls_of_other_threads_end_when_the_client_is_closed(void **state)
     const struct regfast_options options = {
         .size = sizeof(options), .background = 1, .call_timeout_ms = TIMEOUT_MS};
     pthread_t threads[THREADS_COUNT];
-    int results[THREADS_COUNT] = {0};
+    int results[THREADS_COUNT] = {};
     uint16_t port;
     int listener = listen_on_loopback(&port);
     (void)snprintf(all, sizeof(all), "127.0.0.1:%u", port);
     assert_int_equal(regfast_open(all, &options, &client, error, sizeof(error)), 0);
     assert_int_equal(regfast_watch(client, "web", &unchanged, error, sizeof(error)), 0);
     for (int i = 0; i < THREADS_COUNT; i++) {
-        assert_int_equal(pthread_create(&threads[i], NULL,
+        assert_int_equal(pthread_create(&threads[i], nullptr,
                                         i % 2 == 0 ? wait_for_reply : wait_for_update, &results[i]),
                          0);
     }
@@ -501,7 +507,7 @@ static void calls_of_other_threads_end_when_the_client_is_closed(void **state)
     regfast_close(client);
     assert_true(served_now_ms() - begin_ms < TIMEOUT_MS / 2);
     for (int i = 0; i < THREADS_COUNT; i++) {
-        assert_int_equal(pthread_join(threads[i], NULL), 0);
+        assert_int_equal(pthread_join(threads[i], nullptr), 0);
         assert_int_equal(results[i], -ESHUTDOWN);
     }
     (void)close(listener);
@@ -529,16 +535,16 @@ static int use_in_child(void)
     struct regfast_watch_status status = {.size = sizeof(status)};
     int code = regfast_fd(client) == REGFAST_EFORKED ? 0 : -1; /* it has none yet */
     if (code == 0) {
-        code = regfast_match(client, "web", "k", 1, &owner, NULL, 0);
+        code = regfast_match(client, "web", "k", 1, &owner, nullptr, 0);
     }
     struct pollfd entry = {.fd = regfast_fd(client), .events = POLLIN};
     for (int i = 0; i < SUBMITTED_COUNT && code == 0; i++) {
-        code = regfast_submit_match(client, "web", &i, sizeof(i), &owners[i], NULL, NULL, 0);
+        code = regfast_submit_match(client, "web", &i, sizeof(i), &owners[i], nullptr, nullptr, 0);
     }
     for (int left = SUBMITTED_COUNT; left > 0 && code >= 0;) {
         struct regfast_completion done;
         (void)poll(&entry, 1, regfast_timeout_ms(client));
-        code = regfast_process(client, NULL, 0);
+        code = regfast_process(client, nullptr, 0);
         while (code >= 0 && regfast_next_completion(client, &done) == 1) {
             code = done.code;
             left--;
@@ -569,7 +575,7 @@ static void client_goes_on_in_parent_and_child(void **state)
 {
     (void)state;
     struct regfast_watch_status status = {.size = sizeof(status)};
-    open_client(NULL);
+    open_client(nullptr);
     assert_int_equal(regfast_watch(client, "web", &inherited, error, sizeof(error)), 0);
     assert_int_equal(regfast_watch_wait(inherited, 0, TIMEOUT_MS, error, sizeof(error)), 0);
     assert_int_equal(in_child(use_in_child), 0);
@@ -623,12 +629,12 @@ static void client_leaves_the_files_of_a_daemon_alone(void **state)
 {
     (void)state;
     const struct regfast_options options = {.size = sizeof(options), .background = 1};
-    const struct regfast_options *const both[] = {NULL, &options};
+    const struct regfast_options *const both[] = {nullptr, &options};
     for (int i = 0; i < 2; i++) {
         open_client(both[i]);
         assert_int_equal(regfast_watch(client, "web", &inherited, error, sizeof(error)), 0);
         assert_int_equal(regfast_watch_wait(inherited, 0, TIMEOUT_MS, error, sizeof(error)), 0);
-        if (both[i] == NULL) { /* a child cannot use one that has a thread */
+        if (both[i] == nullptr) { /* a child cannot use one that has a thread */
             assert_int_equal(in_child(use_in_daemon), 0);
         }
         assert_int_equal(in_child(close_in_daemon), 0);
@@ -655,7 +661,7 @@ static void end_idle_child(pid_t child, const int ends[2])
 {
     (void)close(ends[0]);
     (void)close(ends[1]);
-    assert_int_equal(waitpid(child, NULL, 0), child);
+    assert_int_equal(waitpid(child, nullptr, 0), child);
 }
 
 /* Opens the client on a registry of the test's own, with one request sent. Returns its end of the
@@ -665,10 +671,10 @@ static int open_client_of_test(struct regfast_owner *owner, int *ret_listener)
     uint16_t port;
     int listener = listen_on_loopback(&port);
     (void)snprintf(all, sizeof(all), "127.0.0.1:%u", port);
-    assert_int_equal(regfast_open(all, NULL, &client, error, sizeof(error)), 0);
-    assert_int_equal(regfast_submit_match(client, "web", "k", 1, owner, NULL, NULL, 0), 0);
+    assert_int_equal(regfast_open(all, nullptr, &client, error, sizeof(error)), 0);
+    assert_int_equal(regfast_submit_match(client, "web", "k", 1, owner, nullptr, nullptr, 0), 0);
     assert_int_equal(regfast_process(client, error, sizeof(error)), 0);
-    int accepted = accept(listener, NULL, NULL);
+    int accepted = accept(listener, nullptr, nullptr);
     assert_true(accepted >= 0);
     *ret_listener = listener;
     return accepted;
@@ -727,9 +733,9 @@ static int refuse_in_child(void)
     struct regfast_watch *none;
     int code = regfast_match(client, "web", "k", 1, &owner, error, sizeof(error));
     bool is_refused = code == REGFAST_EFORKED &&
-                      strstr(error, "cannot be used in a child process") != NULL &&
-                      regfast_watch(client, "web", &none, NULL, 0) == REGFAST_EFORKED &&
-                      regfast_process(client, NULL, 0) == REGFAST_EFORKED;
+                      strstr(error, "cannot be used in a child process") != nullptr &&
+                      regfast_watch(client, "web", &none, nullptr, 0) == REGFAST_EFORKED &&
+                      regfast_process(client, nullptr, 0) == REGFAST_EFORKED;
     regfast_watch_close(inherited);
     regfast_close(client);
     return is_refused ? 0 : 1;
@@ -772,5 +778,5 @@ int main(int argc, char **argv)
         cmocka_unit_test(registry_notices_the_end_of_a_connection_that_a_child_has_still),
         cmocka_unit_test(client_with_a_thread_stays_with_its_process),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

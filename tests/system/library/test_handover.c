@@ -65,8 +65,8 @@ static void publish(const char *id, uint32_t weight, int next_weight, enum rf_me
                                .has_weight = true,
                                .state = state,
                                .since_ms = ++since_ms};
-    assert_int_equal(rf_meta_add_next_weight(NULL, next_weight, meta, &member.meta, NULL), 0);
-    assert_true(rf_member_table_put(served.table, &member, NULL) >= 0);
+    assert_int_equal(rf_meta_add_next_weight(nullptr, next_weight, meta, &member.meta, nullptr), 0);
+    assert_true(rf_member_table_put(served.table, &member, nullptr) >= 0);
     served_publish(&served);
 }
 
@@ -133,11 +133,11 @@ static void start(uint32_t weight, uint32_t timeout_ms)
                                                      .handover_send = send_keys,
                                                      .handover_watch = watch,
                                                      .handover_timeout_ms = timeout_ms};
-    const struct rf_runner_transport transport = {NULL, report_state, note_weights};
+    const struct rf_runner_transport transport = {nullptr, report_state, note_weights};
     runner = rf_runner_new(&options);
-    assert_int_equal(rf_handover_new(&options, runner, &handover, NULL), 0);
-    assert_int_equal(rf_runner_start(runner, transport, NULL), 0);
-    assert_int_equal(rf_handover_start(handover, NULL), 0);
+    assert_int_equal(rf_handover_new(&options, runner, &handover, nullptr), 0);
+    assert_int_equal(rf_runner_start(runner, transport, nullptr), 0);
+    assert_int_equal(rf_handover_start(handover, nullptr), 0);
 }
 
 /* Starts as the first member, which the others then join without a handover. */
@@ -154,14 +154,14 @@ static void start_among(const char *others, uint32_t timeout_ms)
 static void *run_stop(void *context)
 {
     (void)context;
-    seen.result = rf_runner_set_weight(runner, 0, true, NULL);
-    return NULL;
+    seen.result = rf_runner_set_weight(runner, 0, true, nullptr);
+    return nullptr;
 }
 
 static pthread_t begin_stop(void)
 {
     pthread_t thread;
-    assert_int_equal(pthread_create(&thread, NULL, run_stop, NULL), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, run_stop, nullptr), 0);
     EVENTUALLY(seen.announced == 0);
     put("m", WEIGHT, 0);
     return thread;
@@ -170,7 +170,7 @@ static pthread_t begin_stop(void)
 static int end_stop(pthread_t thread)
 {
     EVENTUALLY(seen.result != NONE);
-    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(pthread_join(thread, nullptr), 0);
     return seen.result;
 }
 
@@ -198,22 +198,22 @@ static int set_up(void **state)
     memset(&seen, 0, sizeof(seen));
     seen.state = REGFAST_REGISTRATION_JOINED;
     seen.announced = seen.taken = seen.result = NONE;
-    served_begin(&served, NULL);
+    served_begin(&served, nullptr);
     const struct regfast_options options = {.size = sizeof(options), .background = 1};
-    assert_int_equal(regfast_open(served.addr, &options, &client, NULL, 0), 0);
-    assert_int_equal(regfast_watch(client, "cache", &watch, NULL, 0), 0);
-    return regfast_watch_wait(watch, 0, TIMEOUT_MS, NULL, 0);
+    assert_int_equal(regfast_open(served.addr, &options, &client, nullptr, 0), 0);
+    assert_int_equal(regfast_watch(client, "cache", &watch, nullptr, 0), 0);
+    return regfast_watch_wait(watch, 0, TIMEOUT_MS, nullptr, 0);
 }
 
 static int tear_down(void **state)
 {
     (void)state;
     rf_handover_free(handover);
-    handover = NULL;
-    if (runner != NULL) {
+    handover = nullptr;
+    if (runner != nullptr) {
         rf_runner_close(runner);
         rf_runner_free(runner);
-        runner = NULL;
+        runner = nullptr;
     }
     regfast_close(client);
     served_stop(&served);
@@ -290,7 +290,7 @@ static void joiner_stops_waiting_at_its_time_limit_even_without_a_registry(void 
     begin_join(300);
     served_stop(&served);
     EVENTUALLY(seen.taken == WEIGHT);
-    served_begin(&served, NULL);
+    served_begin(&served, nullptr);
 }
 
 static void joiner_that_may_not_announce_takes_its_weight(void **state)
@@ -367,7 +367,7 @@ static void *run_leave(void *context)
 {
     (void)context;
     seen.result = rf_runner_leave(runner, PATIENT_MS);
-    return NULL;
+    return nullptr;
 }
 
 static void member_that_leaves_accepts_no_weight(void **state)
@@ -375,10 +375,10 @@ static void member_that_leaves_accepts_no_weight(void **state)
     (void)state;
     start_among("", 1);
     pthread_t thread;
-    assert_int_equal(pthread_create(&thread, NULL, run_leave, NULL), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, run_leave, nullptr), 0);
     EVENTUALLY(seen.taken == 0);
-    assert_int_equal(rf_runner_set_weight(runner, WEIGHT, false, NULL), -ESHUTDOWN);
-    assert_int_equal(rf_runner_set_next_weight(runner, WEIGHT, NULL), -ESHUTDOWN);
+    assert_int_equal(rf_runner_set_weight(runner, WEIGHT, false, nullptr), -ESHUTDOWN);
+    assert_int_equal(rf_runner_set_next_weight(runner, WEIGHT, nullptr), -ESHUTDOWN);
     assert_int_equal(seen.taken, 0);
     rf_runner_close(runner);
     assert_int_equal(end_stop(thread), 0);
@@ -389,10 +389,10 @@ static void rejected_weights_are_undone_so_that_a_drain_is_rejected_too(void **s
 {
     (void)state;
     start_among("a", PATIENT_MS);
-    assert_int_equal(rf_runner_set_weight(runner, WEIGHT, false, NULL), 0);
+    assert_int_equal(rf_runner_set_weight(runner, WEIGHT, false, nullptr), 0);
     seen.announce_code = seen.weight_code = -EPERM;
-    assert_int_equal(rf_runner_set_weight(runner, 0, false, NULL), -EPERM);
-    assert_int_equal(rf_runner_set_weight(runner, 0, true, NULL), -EPERM);
+    assert_int_equal(rf_runner_set_weight(runner, 0, false, nullptr), -EPERM);
+    assert_int_equal(rf_runner_set_weight(runner, 0, true, nullptr), -EPERM);
     assert_int_equal(rf_runner_leave(runner, PATIENT_MS), -EPERM);
 }
 
@@ -412,7 +412,7 @@ static void next_owner_is_the_owner_after_the_change(void **state)
     struct regfast_owner owner;
     char predicted[KEYS_COUNT];
     char after[KEYS_COUNT];
-    assert_int_equal(regfast_reader_new(watch, &reader, NULL, 0), 0);
+    assert_int_equal(regfast_reader_new(watch, &reader, nullptr, 0), 0);
     put("a", WEIGHT, 0);
     await_ring_of(1);
     assert_int_equal(regfast_local_next_owner(reader, "k", 1, &owner), REGFAST_ENOTFOUND);
@@ -427,7 +427,7 @@ static void next_owner_is_the_owner_after_the_change(void **state)
     put("j", 2 * WEIGHT, NONE);
     find_owners(after);
     assert_memory_equal(predicted, after, KEYS_COUNT);
-    assert_int_equal(regfast_local_next_owner(reader, NULL, 1, &owner), -EINVAL);
+    assert_int_equal(regfast_local_next_owner(reader, nullptr, 1, &owner), -EINVAL);
     regfast_reader_free(reader);
 }
 
@@ -450,10 +450,10 @@ static void wrong_options_are_named(void **state)
     assert_refused(options, "handover_watch is NULL");
     options.handover_watch = watch;
     assert_refused(options, "follows the group 'cache', expected 'web'");
-    assert_int_equal(regfast_open(served.addr, NULL, &other, NULL, 0), 0);
-    assert_int_equal(regfast_watch(other, "web", &options.handover_watch, NULL, 0), 0);
+    assert_int_equal(regfast_open(served.addr, nullptr, &other, nullptr, 0), 0);
+    assert_int_equal(regfast_watch(other, "web", &options.handover_watch, nullptr, 0), 0);
     assert_refused(options, "with the option background");
-    options.handover_send = NULL;
+    options.handover_send = nullptr;
     assert_refused(options, "handover_send is NULL");
     regfast_close(other);
 }
@@ -481,5 +481,5 @@ int main(int argc, char **argv)
         TEST(next_owner_is_the_owner_after_the_change),
         TEST(wrong_options_are_named),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -101,13 +101,13 @@ static void *serve(void *unused)
     while (!atomic_load(&liar.is_done)) {
         struct pollfd entry = {.fd = liar.listener, .events = POLLIN};
         if (poll(&entry, 1, POLL_MS) > 0) {
-            int fd = accept(liar.listener, NULL, NULL);
+            int fd = accept(liar.listener, nullptr, nullptr);
             atomic_fetch_add(&liar.accepted_count, 1);
             converse(fd);
             close(fd);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void open_client(const char *registries, uint32_t call_timeout_ms)
@@ -128,7 +128,7 @@ static void start_with(lie *transmit, uint32_t call_timeout_ms)
     atomic_store(&liar.accepted_count, 0);
     liar.listener = listen_on_loopback(&port);
     snprintf(liar.addr, sizeof(liar.addr), "127.0.0.1:%u", port);
-    assert_int_equal(pthread_create(&liar.thread, NULL, serve, NULL), 0);
+    assert_int_equal(pthread_create(&liar.thread, nullptr, serve, nullptr), 0);
     open_client(liar.addr, call_timeout_ms);
 }
 
@@ -141,7 +141,7 @@ static void stop_server(void)
 {
     regfast_close(client);
     atomic_store(&liar.is_done, true);
-    assert_int_equal(pthread_join(liar.thread, NULL), 0);
+    assert_int_equal(pthread_join(liar.thread, nullptr), 0);
     close(liar.listener);
 }
 
@@ -156,7 +156,7 @@ static void refused(lie *transmit, int code, const char *text, unsigned connecti
 {
     start(transmit);
     assert_int_equal(ask(), code);
-    if (strstr(error, text) == NULL || strstr(error, liar.addr) == NULL) {
+    if (strstr(error, text) == nullptr || strstr(error, liar.addr) == nullptr) {
         fail_msg("'%s' does not say '%s' and the server", error, text);
     }
     assert_int_equal(atomic_load(&liar.accepted_count), connections_count);
@@ -454,7 +454,7 @@ static atomic_bool has_asked;
 static void *ask_from_thread(void *unused)
 {
     struct regfast_owner owner;
-    int code = regfast_match(client, "web", "k", 1, &owner, NULL, 0);
+    int code = regfast_match(client, "web", "k", 1, &owner, nullptr, 0);
     atomic_store(&has_asked, true);
     return code < 0 ? unused : client;
 }
@@ -473,21 +473,21 @@ static void lies_of_silence_to_one_thread_keep_no_other_from_the_client(void **s
     regfast_close(client);
     assert_int_equal(regfast_open(liar.addr, &options, &client, error, sizeof(error)), 0);
     atomic_store(&has_asked, false);
-    assert_int_equal(pthread_create(&thread, NULL, ask_from_thread, NULL), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, ask_from_thread, nullptr), 0);
     while (atomic_load(&liar.accepted_count) == 0) {
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
-    (void)poll(NULL, 0, POLL_MS); /* it waits for its reply by now */
+    (void)poll(nullptr, 0, POLL_MS); /* it waits for its reply by now */
     assert_int_equal(regfast_process(client, error, sizeof(error)), 0);
     assert_true(regfast_timeout_ms(client) > 0);
     assert_int_equal(regfast_next_completion(client, &done), 0);
     assert_int_equal(
-        regfast_submit_match(client, "web", "k", 1, &owner, NULL, error, sizeof(error)), 0);
+        regfast_submit_match(client, "web", "k", 1, &owner, nullptr, error, sizeof(error)), 0);
     assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
     regfast_watch_close(watch);
     assert_false(atomic_load(&has_asked));
     atomic_store(&liar.is_done, true);
-    assert_int_equal(pthread_join(liar.thread, NULL), 0);
+    assert_int_equal(pthread_join(liar.thread, nullptr), 0);
     close(liar.listener);
     assert_int_equal(pthread_join(thread, &answered), 0);
     assert_null(answered);
@@ -500,7 +500,7 @@ static void answered_by_another_than(const char *registry)
     static struct served served;
     struct rf_error err;
     char registries[80];
-    assert_int_equal(served_start(&served, NULL, RF_IO_EPOLL, &err), 0);
+    assert_int_equal(served_start(&served, nullptr, RF_IO_EPOLL, &err), 0);
     served_put_standard(&served);
     served_publish(&served);
     snprintf(registries, sizeof(registries), "%s,%s", registry, served.addr);
@@ -562,7 +562,7 @@ static void lies_of_a_host_that_is_gone_leave_time_for_another_registry(void **s
     }
     char addr[32];
     snprintf(addr, sizeof(addr), "127.0.0.1:%u", ntohs(address.sin_port));
-    client = NULL;
+    client = nullptr;
     answered_by_another_than(addr);
     regfast_close(client);
     while (count > 0) {
@@ -661,7 +661,7 @@ static void a_lease_that_all_registries_reject_ends_the_registration(void **stat
 static void lies_in_pages_do_not_make_a_client_read_for_ever(void **state)
 {
     (void)state;
-    struct regfast_member_list *list = NULL;
+    struct regfast_member_list *list = nullptr;
     start(send_same_page);
     assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), RF_EMALFORMED);
     assert_non_null(strstr(error, "overlaps the previous one"));
@@ -723,7 +723,7 @@ static void a_list_from_a_watch_has_the_last_change_of_each_member(void **state)
 static void lies_in_options_and_registries_are_refused(void **state)
 {
     (void)state;
-    struct regfast_client *none = NULL;
+    struct regfast_client *none = nullptr;
     struct regfast_options options = {.size = sizeof(options) - 1};
     assert_int_equal(regfast_open("h:1", &options, &none, error, sizeof(error)), -EINVAL);
     struct {
@@ -732,23 +732,23 @@ static void lies_in_options_and_registries_are_refused(void **state)
     } larger = {.known.size = sizeof(larger)};
     assert_int_equal(regfast_open("h:1", &larger.known, &none, error, sizeof(error)), 0);
     regfast_close(none);
-    none = NULL;
+    none = nullptr;
     larger.later = 1;
     assert_int_equal(regfast_open("h:1", &larger.known, &none, error, sizeof(error)), -EINVAL);
-    static const char *const bad[] = {NULL, "", "h:0", "h:65536", ",", ",h:0", "::1:9800"};
+    static const char *const bad[] = {nullptr, "", "h:0", "h:65536", ",", ",h:0", "::1:9800"};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
-        assert_int_equal(regfast_open(bad[i], NULL, &none, error, sizeof(error)), -EINVAL);
+        assert_int_equal(regfast_open(bad[i], nullptr, &none, error, sizeof(error)), -EINVAL);
         assert_true(error[0] != '\0');
     }
     assert_int_equal(
-        regfast_open("1,2,3,4,5,6,7,8,9,a,b,c,d,e,f,g,h", NULL, &none, error, sizeof(error)),
+        regfast_open("1,2,3,4,5,6,7,8,9,a,b,c,d,e,f,g,h", nullptr, &none, error, sizeof(error)),
         -EINVAL);
     assert_string_equal(error, "more than 16 registries");
-    assert_int_equal(regfast_open(", ,", NULL, &none, error, sizeof(error)), -EINVAL);
+    assert_int_equal(regfast_open(", ,", nullptr, &none, error, sizeof(error)), -EINVAL);
     assert_string_equal(error, "registries: the list ', ,' is empty");
     assert_null(none);
-    regfast_close(NULL);
-    assert_string_equal(regfast_last_registry(NULL), "");
+    regfast_close(nullptr);
+    assert_string_equal(regfast_last_registry(nullptr), "");
 }
 
 int main(void)
@@ -772,5 +772,5 @@ int main(void)
         cmocka_unit_test(lies_in_pages_do_not_make_a_client_read_for_ever),
         cmocka_unit_test(lies_in_options_and_registries_are_refused),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -120,7 +120,7 @@ static pid_t start_web_server(void)
     while (process == 0) {
         static const char reply[] = "HTTP/1.1 400 Bad Request\r\n\r\n";
         char request[1024];
-        int fd = accept(listener, NULL, NULL);
+        int fd = accept(listener, nullptr, nullptr);
         while (read(fd, request, sizeof(request)) > 0) {
             (void)!write(fd, reply, sizeof(reply) - 1); /* fails if the client has gone */
         }
@@ -138,7 +138,7 @@ static void name_that_has_another_program_at_its_first_address_is_reached(void *
     (void)ask_ms();
     regfast_close(client);
     (void)kill(web_server, SIGKILL);
-    assert_int_equal(waitpid(web_server, NULL, 0), web_server);
+    assert_int_equal(waitpid(web_server, nullptr, 0), web_server);
 }
 
 /* The client's connection. Returns the descriptor, and the port of this end. */
@@ -210,7 +210,7 @@ static void calls_after_a_cut_do_not_try_what_was_discovered_first(void **state)
 
 static void enter_namespace(char **argv)
 {
-    if (getenv(INSIDE) != NULL) {
+    if (getenv(INSIDE) != nullptr) {
         return;
     }
     if (system("unshare -rnm nft list tables 2>/dev/null") != 0) {
@@ -218,7 +218,7 @@ static void enter_namespace(char **argv)
         exit(77);
     }
     (void)setenv(INSIDE, "1", 1);
-    (void)execlp("unshare", "unshare", "-rnm", argv[0], argv[1], NULL);
+    (void)execlp("unshare", "unshare", "-rnm", argv[0], argv[1], nullptr);
     perror("unshare");
     exit(1);
 }

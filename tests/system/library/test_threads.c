@@ -37,7 +37,7 @@ static void open_client(const char *address, uint32_t timeout_ms)
 {
     const struct regfast_options options = {
         .size = sizeof(options), .background = 1, .call_timeout_ms = timeout_ms};
-    assert_int_equal(regfast_open(address, &options, &client, NULL, 0), 0);
+    assert_int_equal(regfast_open(address, &options, &client, nullptr, 0), 0);
 }
 
 /* Opens the client to a port that never answers, and returns the listening socket. */
@@ -55,22 +55,22 @@ static void *match(void *context)
 {
     struct caller *caller = context;
     caller->code =
-        regfast_match(client, "web", caller->key, caller->key_size, &caller->owner, NULL, 0);
-    return NULL;
+        regfast_match(client, "web", caller->key, caller->key_size, &caller->owner, nullptr, 0);
+    return nullptr;
 }
 
 static void start_callers(void)
 {
     for (size_t i = 0; i < CALLERS_COUNT; i++) {
         callers[i] = (struct caller){.key_size = i * KEY_SIZE_STEP};
-        assert_int_equal(pthread_create(&callers[i].thread, NULL, match, &callers[i]), 0);
+        assert_int_equal(pthread_create(&callers[i].thread, nullptr, match, &callers[i]), 0);
     }
 }
 
 /* Returns with the client locked, and all callers within their calls. */
 static void queue_callers(void)
 {
-    assert_int_equal(rf_client_enter(client, UINT64_MAX, NULL), 0);
+    assert_int_equal(rf_client_enter(client, UINT64_MAX, nullptr), 0);
     start_callers();
     while (atomic_load(&client->callers_count) < CALLERS_COUNT) {
         served_sleep_ms(1);
@@ -81,7 +81,7 @@ static void expect_results(int code)
 {
     for (size_t i = 0; i < CALLERS_COUNT; i++) {
         const struct caller *caller = &callers[i];
-        assert_int_equal(pthread_join(caller->thread, NULL), 0);
+        assert_int_equal(pthread_join(caller->thread, nullptr), 0);
         assert_int_equal(caller->code, code);
         assert_string_equal(caller->owner.id,
                             code == 0 ? served_owner(&served, "web", caller->key, caller->key_size)
@@ -98,8 +98,8 @@ static void queued_calls_get_their_own_answers_despite_signals(void **state)
 {
     (void)state;
     const struct sigaction action = {.sa_handler = ignore_signal};
-    assert_int_equal(sigaction(SIGUSR1, &action, NULL), 0);
-    served_begin(&served, NULL);
+    assert_int_equal(sigaction(SIGUSR1, &action, nullptr), 0);
+    served_begin(&served, nullptr);
     open_client(served.addr, TIMEOUT_MS);
     queue_callers();
     for (size_t i = 0; i < CALLERS_COUNT; i++) {
@@ -115,7 +115,7 @@ static void queued_calls_time_out_while_the_client_is_locked(void **state)
 {
     (void)state;
     const int fd = open_unanswered_client(20);
-    assert_int_equal(rf_client_enter(client, UINT64_MAX, NULL), 0);
+    assert_int_equal(rf_client_enter(client, UINT64_MAX, nullptr), 0);
     start_callers();
     expect_results(-ETIMEDOUT);
     assert_int_equal(rf_call_queue_take(&client->queue).count, 0);
@@ -141,10 +141,10 @@ static void closing_fails_queued_and_pending_calls(void **state)
 static void *process_until(void *is_done)
 {
     while (!atomic_load((atomic_bool *)is_done)) {
-        (void)regfast_process(client, NULL, 0);
+        (void)regfast_process(client, nullptr, 0);
         sched_yield();
     }
-    return NULL;
+    return nullptr;
 }
 
 static void an_event_loop_on_the_same_client_loses_no_wakeup(void **state)
@@ -152,15 +152,15 @@ static void an_event_loop_on_the_same_client_loses_no_wakeup(void **state)
     (void)state;
     pthread_t thread;
     atomic_bool is_done = false;
-    served_begin(&served, NULL);
+    served_begin(&served, nullptr);
     open_client(served.addr, TIMEOUT_MS);
-    assert_int_equal(pthread_create(&thread, NULL, process_until, &is_done), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, process_until, &is_done), 0);
     for (int i = 0; i < 20; i++) {
         start_callers();
         expect_results(0);
     }
     atomic_store(&is_done, true);
-    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(pthread_join(thread, nullptr), 0);
     regfast_close(client);
     served_stop(&served);
 }
@@ -184,12 +184,12 @@ static void use_a_watch(void)
     struct regfast_watch *watch;
     struct regfast_tracker *tracker;
     struct regfast_reader *reader;
-    struct regfast_moves *moves = NULL;
-    assert_int_equal(regfast_watch(client, "web", &watch, NULL, 0), 0);
-    assert_int_equal(regfast_watch_wait(watch, 0, TIMEOUT_MS, NULL, 0), 0);
-    assert_int_equal(regfast_reader_new(watch, &reader, NULL, 0), 0);
+    struct regfast_moves *moves = nullptr;
+    assert_int_equal(regfast_watch(client, "web", &watch, nullptr, 0), 0);
+    assert_int_equal(regfast_watch_wait(watch, 0, TIMEOUT_MS, nullptr, 0), 0);
+    assert_int_equal(regfast_reader_new(watch, &reader, nullptr, 0), 0);
     regfast_reader_free(reader);
-    assert_int_equal(regfast_tracker_new(watch, "m", &tracker, NULL, 0), 0);
+    assert_int_equal(regfast_tracker_new(watch, "m", &tracker, nullptr, 0), 0);
     assert_true(regfast_tracker_next(tracker, &moves) >= 0);
     regfast_moves_free(moves);
     regfast_tracker_free(tracker);
@@ -203,13 +203,13 @@ static void use_a_client(bool has_thread)
     struct regfast_owner owner;
     struct regfast_member_list *members;
     struct regfast_completion completion;
-    assert_int_equal(regfast_open(served.addr, &options, &client, NULL, 0), 0);
-    assert_int_equal(regfast_match(client, "web", "a", 1, &owner, NULL, 0), 0);
-    assert_int_equal(regfast_members(client, "web", &members, NULL, 0), 0);
+    assert_int_equal(regfast_open(served.addr, &options, &client, nullptr, 0), 0);
+    assert_int_equal(regfast_match(client, "web", "a", 1, &owner, nullptr, 0), 0);
+    assert_int_equal(regfast_members(client, "web", &members, nullptr, 0), 0);
     regfast_member_list_free(members);
-    assert_int_equal(regfast_submit_match(client, "web", "a", 1, &owner, NULL, NULL, 0), 0);
+    assert_int_equal(regfast_submit_match(client, "web", "a", 1, &owner, nullptr, nullptr, 0), 0);
     while (regfast_next_completion(client, &completion) == 0) {
-        assert_true(regfast_process(client, NULL, 0) >= 0);
+        assert_true(regfast_process(client, nullptr, 0) >= 0);
         sched_yield();
     }
     use_a_watch();
@@ -227,12 +227,12 @@ static void use_a_registration(void)
                                                      .registries = "127.0.0.1:1",
                                                      .lease = &lease};
     struct regfast_registration *registration;
-    assert_int_equal(regfast_register(&options, &registration, NULL, 0), 0);
-    assert_int_equal(regfast_registration_wait(registration, 20, NULL, 0), -ETIMEDOUT);
+    assert_int_equal(regfast_register(&options, &registration, nullptr, 0), 0);
+    assert_int_equal(regfast_registration_wait(registration, 20, nullptr, 0), -ETIMEDOUT);
     assert_int_equal(regfast_registration_state(registration), REGFAST_REGISTRATION_JOINING);
     assert_int_equal(regfast_served(registration, "a", 1, 1), 0);
-    assert_int_equal(regfast_set_healthy(registration, 0, NULL, 0), 0);
-    (void)regfast_leave(registration, 20, NULL, 0);
+    assert_int_equal(regfast_set_healthy(registration, 0, nullptr, 0), 0);
+    (void)regfast_leave(registration, 20, nullptr, 0);
     regfast_registration_free(registration);
 }
 
@@ -243,7 +243,7 @@ static void *call_while_canceled(void *ret_cancel_state)
     use_a_client(true);
     use_a_registration();
     assert_int_equal(pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, ret_cancel_state), 0);
-    return NULL;
+    return nullptr;
 }
 
 static void calls_are_not_cancellation_points(void **state)
@@ -252,8 +252,8 @@ static void calls_are_not_cancellation_points(void **state)
     pthread_t thread;
     void *result;
     int cancel_state = PTHREAD_CANCEL_DISABLE;
-    served_begin(&served, NULL);
-    assert_int_equal(pthread_create(&thread, NULL, call_while_canceled, &cancel_state), 0);
+    served_begin(&served, nullptr);
+    assert_int_equal(pthread_create(&thread, nullptr, call_while_canceled, &cancel_state), 0);
     assert_int_equal(pthread_join(thread, &result), 0);
     assert_null(result);
     assert_int_equal(cancel_state, PTHREAD_CANCEL_ENABLE);
@@ -271,5 +271,5 @@ int main(int argc, char **argv)
         cmocka_unit_test(canceled_callers_finish_their_calls),
     };
     served_choose_io(argc, argv);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -111,7 +111,7 @@ static void answers_as(struct served *served)
 {
     struct regfast_reader *reader;
     struct regfast_owner owner;
-    assert_int_equal(regfast_reader_new(watch, &reader, NULL, 0), 0);
+    assert_int_equal(regfast_reader_new(watch, &reader, nullptr, 0), 0);
     for (int i = 0; i < KEYS_COUNT; i++) {
         assert_int_equal(regfast_local_match(reader, &i, sizeof(i), &owner), 0);
         assert_string_equal(owner.id, served_owner(served, "web", &i, sizeof(i)));
@@ -145,9 +145,9 @@ static void put_two_more(struct served *served)
 static void watch_knows_what_the_registry_knows_and_what_changes(void **state)
 {
     (void)state;
-    struct regfast_member_list *list = NULL;
+    struct regfast_member_list *list = nullptr;
     struct regfast_member_list *asked;
-    served_begin(&first, NULL);
+    served_begin(&first, nullptr);
     open_client(first.addr, false, false);
     assert_int_equal(status().state, REGFAST_WATCH_EMPTY);
     assert_int_equal(regfast_watch_members(watch, &list, error, sizeof(error)), REGFAST_ENOTREADY);
@@ -182,7 +182,7 @@ static void updates_that_have_arrived_are_published_together(void **state)
 {
     (void)state;
     enum { CHANGES = 20 };
-    served_begin(&first, NULL);
+    served_begin(&first, nullptr);
     open_client(first.addr, false, false);
     eventually(is_live);
     struct regfast_client *late_client = client;
@@ -213,7 +213,7 @@ static void watch_is_kept_current_by_calls_and_by_an_event_loop(void **state)
 {
     (void)state;
     struct regfast_owner owner;
-    served_begin(&first, NULL);
+    served_begin(&first, nullptr);
     open_client(first.addr, false, false);
     uint64_t end_ms = served_now_ms() + TIMEOUT_MS;
     while (status().state != REGFAST_WATCH_LIVE) {
@@ -239,7 +239,7 @@ static void watch_outlives_a_program_that_polls_late(void **state)
     enum { SLOW_HEARTBEAT_MS = 400 };
     const struct regfast_options options = {.size = sizeof(options),
                                             .heartbeat_ms = SLOW_HEARTBEAT_MS};
-    served_begin(&first, NULL);
+    served_begin(&first, nullptr);
     assert_int_equal(regfast_open(first.addr, &options, &client, error, sizeof(error)), 0);
     assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
     assert_int_equal(regfast_watch_wait(watch, 0, TIMEOUT_MS, error, sizeof(error)), 0);
@@ -255,8 +255,8 @@ static void watch_outlives_a_program_that_polls_late(void **state)
 static void watch_goes_on_with_another_registry_when_its_own_ends(void **state)
 {
     (void)state;
-    served_begin(&first, NULL);
-    served_begin(&second, NULL);
+    served_begin(&first, nullptr);
+    served_begin(&second, nullptr);
     open_client_of_both(true);
     assert_int_equal(regfast_watch_wait(watch, 0, TIMEOUT_MS, error, sizeof(error)), 0);
     assert_string_equal(status().registry, first.addr);
@@ -275,10 +275,10 @@ static void watch_answers_while_every_registry_is_gone_and_goes_on_when_one_is_b
     struct regfast_reader *reader;
     struct regfast_owner before;
     struct regfast_owner after;
-    served_begin(&first, NULL);
+    served_begin(&first, nullptr);
     open_client(first.addr, true, false);
     eventually(is_live);
-    assert_int_equal(regfast_reader_new(watch, &reader, NULL, 0), 0);
+    assert_int_equal(regfast_reader_new(watch, &reader, nullptr, 0), 0);
     assert_int_equal(regfast_local_match(reader, "k", 1, &before), 0);
     served_stop(&first);
     eventually(is_stale);
@@ -304,14 +304,14 @@ static void watch_is_not_emptied_by_a_registry_that_knows_less(void **state)
     struct rf_error err;
     struct regfast_reader *reader;
     struct regfast_owner owner;
-    served_begin(&first, NULL);
-    served_check(served_start(&second, NULL, served_io, &err), &err);
+    served_begin(&first, nullptr);
+    served_check(served_start(&second, nullptr, served_io, &err), &err);
     /* Until a registry lists itself, it reports that it is still starting. */
     served_put(&second, RF_REGISTRY_GROUP, "second", second.addr, 100, RF_MEMBER_ALIVE);
     served_publish(&second);
     open_client_of_both(true);
     eventually(is_live);
-    assert_int_equal(regfast_reader_new(watch, &reader, NULL, 0), 0);
+    assert_int_equal(regfast_reader_new(watch, &reader, nullptr, 0), 0);
     served_stop(&first);
     eventually(has_refused);
     assert_int_equal(status().state, REGFAST_WATCH_STALE);
@@ -337,7 +337,7 @@ static void watch_believes_a_registry_with_other_members(void **state)
 {
     (void)state;
     struct rf_error err;
-    served_begin(&first, NULL);
+    served_begin(&first, nullptr);
     open_client(first.addr, false, false);
     eventually(is_live);
     served_stop(&first);
@@ -353,7 +353,7 @@ static void watch_believes_a_registry_with_other_members(void **state)
 
 static void *wait_shortly(void *context)
 {
-    (void)regfast_watch_wait(watch, status().updates, 400, NULL, 0);
+    (void)regfast_watch_wait(watch, status().updates, 400, nullptr, 0);
     return context;
 }
 
@@ -362,17 +362,17 @@ static void watch_is_waited_for_no_longer_while_another_thread_has_the_client(vo
     (void)state;
     pthread_t thread;
     struct timespec end;
-    served_begin(&first, NULL);
+    served_begin(&first, nullptr);
     open_client(first.addr, true, false);
     eventually(is_live);
-    assert_int_equal(pthread_create(&thread, NULL, wait_shortly, NULL), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, wait_shortly, nullptr), 0);
     served_sleep_ms(100); /* it waits */
-    assert_int_equal(rf_client_enter(client, UINT64_MAX, NULL), 0);
+    assert_int_equal(rf_client_enter(client, UINT64_MAX, nullptr), 0);
     assert_int_equal(regfast_watch_wait(watch, 0, 0, error, sizeof(error)), 0); /* is known */
     assert_int_equal(regfast_watch_wait(watch, 1, 1, error, sizeof(error)), -ETIMEDOUT);
     clock_gettime(CLOCK_REALTIME, &end);
     end.tv_sec += 10;
-    int code = pthread_timedjoin_np(thread, NULL, &end);
+    int code = pthread_timedjoin_np(thread, nullptr, &end);
     rf_client_leave(client);
     assert_int_equal(code, 0);
     regfast_close(client);
@@ -384,12 +384,12 @@ static void watch_of_a_group_that_is_not_there_knows_that_and_when_it_comes(void
     (void)state;
     struct regfast_reader *reader;
     struct regfast_owner owner;
-    served_begin(&first, NULL);
+    served_begin(&first, nullptr);
     open_client(first.addr, false, false);
     regfast_watch_close(watch);
     assert_int_equal(regfast_watch(client, "later", &watch, error, sizeof(error)), 0);
     eventually(is_live);
-    assert_int_equal(regfast_reader_new(watch, &reader, NULL, 0), 0);
+    assert_int_equal(regfast_reader_new(watch, &reader, nullptr, 0), 0);
     assert_int_equal(regfast_local_match(reader, "k", 1, &owner), REGFAST_ENOTFOUND);
     uint64_t updates = status().updates;
     served_put(&first, "later", "l-1", "10.1.0.1:80", 10, RF_MEMBER_ALIVE);
@@ -407,9 +407,9 @@ static void watches_are_255_at_a_time_and_any_number_in_turn(void **state)
 {
     (void)state;
     static struct regfast_watch *watches[REGFAST_WATCHES_MAX];
-    struct regfast_watch *one_more = NULL;
+    struct regfast_watch *one_more = nullptr;
     char group[16];
-    served_begin(&first, NULL);
+    served_begin(&first, nullptr);
     open_client(first.addr, true, false);
     for (int i = 0; i < 2 * REGFAST_WATCHES_MAX; i++) {
         regfast_watch_close(watch);
@@ -438,8 +438,8 @@ static void watches_are_255_at_a_time_and_any_number_in_turn(void **state)
 static void watch_discovers_registries_and_uses_them(void **state)
 {
     (void)state;
-    served_begin(&first, NULL);
-    served_begin(&second, NULL);
+    served_begin(&first, nullptr);
+    served_begin(&second, nullptr);
     served_put(&first, "registry-group", "r1", first.addr, 1, RF_MEMBER_ALIVE);
     served_put(&first, "registry-group", "r2", second.addr, 1, RF_MEMBER_ALIVE);
     served_put(&first, "registry-group", "r3", "no address", 1, RF_MEMBER_ALIVE);
@@ -476,7 +476,7 @@ static void put_others(char first_letter, uint16_t port, enum rf_member_state me
 static void watch_discovers_registries_that_replace_as_many(void **state)
 {
     (void)state;
-    served_begin(&first, NULL);
+    served_begin(&first, nullptr);
     put_others('a', 1, RF_MEMBER_ALIVE);
     served_publish(&first);
     open_client(first.addr, false, true);
@@ -572,13 +572,13 @@ static void *run_pretender(void *context)
     while (!atomic_load(&pretender->is_done)) {
         struct pollfd entry = {.fd = pretender->listener, .events = POLLIN};
         if (poll(&entry, 1, 10) > 0) {
-            int fd = accept(pretender->listener, NULL, NULL);
+            int fd = accept(pretender->listener, nullptr, nullptr);
             atomic_fetch_add(&pretender->accepted_count, 1);
             pretend(pretender, fd);
             close(fd);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void pretender_start(struct pretender *pretender, enum manner manner)
@@ -589,13 +589,13 @@ static void pretender_start(struct pretender *pretender, enum manner manner)
     atomic_store(&pretender->accepted_count, 0);
     pretender->listener = listen_on_loopback(&port);
     (void)snprintf(pretender->addr, sizeof(pretender->addr), "127.0.0.1:%u", port);
-    assert_int_equal(pthread_create(&pretender->thread, NULL, run_pretender, pretender), 0);
+    assert_int_equal(pthread_create(&pretender->thread, nullptr, run_pretender, pretender), 0);
 }
 
 static void pretender_stop(struct pretender *pretender)
 {
     atomic_store(&pretender->is_done, true);
-    assert_int_equal(pthread_join(pretender->thread, NULL), 0);
+    assert_int_equal(pthread_join(pretender->thread, nullptr), 0);
     close(pretender->listener);
 }
 
@@ -605,7 +605,7 @@ static void leaves_one_that(enum manner manner)
     static struct pretender pretender;
     char registries[80];
     pretender_start(&pretender, manner);
-    served_begin(&second, NULL);
+    served_begin(&second, nullptr);
     (void)snprintf(registries, sizeof(registries), "%s,%s", pretender.addr, second.addr);
     open_client(registries, false, false);
     eventually(is_live_at_second);
@@ -651,7 +651,7 @@ static void watch_leaves_a_registry_whose_digest_is_wrong_and_counts_it(void **s
     do {
         assert_int_equal(regfast_watch_wait(watch, 0, 500, error, sizeof(error)), -ETIMEDOUT);
         assert_true(served_now_ms() < end_ms);
-    } while (strstr(error, "digest") == NULL);
+    } while (strstr(error, "digest") == nullptr);
     assert_true(status().resyncs > 0);
     /* Not as often as the processor can: it rests longer and longer. */
     assert_true(atomic_load(&pretender.accepted_count) < 100);
@@ -668,22 +668,22 @@ static void watch_leaves_a_server_that_is_no_registry(void **state)
 static void watch_misused_says_so(void **state)
 {
     (void)state;
-    struct regfast_watch *none = NULL;
+    struct regfast_watch *none = nullptr;
     struct regfast_reader *reader;
     struct regfast_member_list *list;
     struct regfast_watch_status now = {.size = sizeof(now)};
-    assert_int_equal(regfast_open("127.0.0.1:1", NULL, &client, error, sizeof(error)), 0);
-    assert_int_equal(regfast_watch(NULL, "web", &none, error, sizeof(error)), -EINVAL);
-    assert_int_equal(regfast_watch(client, NULL, &none, error, sizeof(error)), -EINVAL);
+    assert_int_equal(regfast_open("127.0.0.1:1", nullptr, &client, error, sizeof(error)), 0);
+    assert_int_equal(regfast_watch(nullptr, "web", &none, error, sizeof(error)), -EINVAL);
+    assert_int_equal(regfast_watch(client, nullptr, &none, error, sizeof(error)), -EINVAL);
     assert_int_equal(regfast_watch(client, "", &none, error, sizeof(error)), -EINVAL);
-    assert_int_equal(regfast_watch(client, "web", NULL, error, sizeof(error)), -EINVAL);
+    assert_int_equal(regfast_watch(client, "web", nullptr, error, sizeof(error)), -EINVAL);
     assert_null(none);
-    assert_int_equal(regfast_watch_wait(NULL, 0, 1, error, sizeof(error)), -EINVAL);
+    assert_int_equal(regfast_watch_wait(nullptr, 0, 1, error, sizeof(error)), -EINVAL);
     assert_string_equal(error, "the watch is NULL");
-    assert_int_equal(regfast_watch_status(NULL, &now), -EINVAL);
-    assert_int_equal(regfast_watch_members(NULL, &list, error, sizeof(error)), -EINVAL);
-    assert_int_equal(regfast_reader_new(NULL, &reader, NULL, 0), -EINVAL);
-    regfast_watch_close(NULL);
+    assert_int_equal(regfast_watch_status(nullptr, &now), -EINVAL);
+    assert_int_equal(regfast_watch_members(nullptr, &list, error, sizeof(error)), -EINVAL);
+    assert_int_equal(regfast_reader_new(nullptr, &reader, nullptr, 0), -EINVAL);
+    regfast_watch_close(nullptr);
     assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
     now.size = 1;
     assert_int_equal(regfast_watch_status(watch, &now), -EINVAL);
@@ -696,7 +696,7 @@ static void watch_misused_says_so(void **state)
 static void enter_at_table(bool is_complete)
 {
     for (const uint64_t end_ms = served_now_ms() + TIMEOUT_MS;;) {
-        assert_int_equal(rf_client_enter(client, UINT64_MAX, NULL), 0);
+        assert_int_equal(rf_client_enter(client, UINT64_MAX, nullptr), 0);
         if (is_complete ? rf_replica_view(watch->replica)->has_table
                         : rf_replica_is_building(watch->replica)) {
             return;
@@ -704,14 +704,14 @@ static void enter_at_table(bool is_complete)
         atomic_store(&watch->replica->scans_count, UINT32_MAX);
         rf_client_leave(client);
         assert_in_time(served_now_ms() < end_ms);
-        (void)regfast_watch_wait(watch, status().updates, 1, NULL, 0);
+        (void)regfast_watch_wait(watch, status().updates, 1, nullptr, 0);
     }
 }
 
 static void watch_allows_calls_forks_and_closing_while_it_builds_its_table(void **state)
 {
     (void)state;
-    assert_int_equal(served_start(&first, NULL, RF_IO_EPOLL, NULL), 0);
+    assert_int_equal(served_start(&first, nullptr, RF_IO_EPOLL, nullptr), 0);
     for (int i = 0; i < 2000; i++) {
         char id[16];
         (void)snprintf(id, sizeof(id), "m%d", i);
@@ -723,7 +723,7 @@ static void watch_allows_calls_forks_and_closing_while_it_builds_its_table(void 
         open_client(first.addr, is_background, false);
         enter_at_table(false);
         rf_client_leave(client);
-        assert_int_equal(regfast_ping(client, NULL, error, sizeof(error)), 0);
+        assert_int_equal(regfast_ping(client, nullptr, error, sizeof(error)), 0);
         assert_true(is_background || regfast_timeout_ms(client) <= RF_BUILD_PAUSE_MS + 1);
         if (fork() == 0) {
             regfast_close(client);
@@ -765,5 +765,5 @@ int main(int argc, char **argv)
         cmocka_unit_test(watch_allows_calls_forks_and_closing_while_it_builds_its_table),
         cmocka_unit_test(watch_misused_says_so),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

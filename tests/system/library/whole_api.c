@@ -33,7 +33,8 @@ static atomic_int transfers_count;
 static void *before_guard_page(size_t size)
 {
     const size_t page = (size_t)getpagesize();
-    char *pages = mmap(NULL, 2 * page, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    char *pages =
+        mmap(nullptr, 2 * page, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     CHECK(pages != MAP_FAILED && mprotect(pages + page, page, PROT_NONE) == 0);
     return pages + page - size;
 }
@@ -95,8 +96,8 @@ static struct regfast_registration *join(const char *id, const char *registry, c
                                                  .registries = registry,
                                                  .meta = meta,
                                                  .meta_count = 2,
-                                                 .gossip = bind != NULL ? gossip : NULL,
-                                                 .lease = bind != NULL ? NULL : lease};
+                                                 .gossip = bind != nullptr ? gossip : nullptr,
+                                                 .lease = bind != nullptr ? nullptr : lease};
     if (id[0] == 'a') {
         options->handover_send = send_nothing;
         options->handover_watch = watch;
@@ -156,7 +157,7 @@ static void check_lookups(void)
     struct regfast_completion *completion = NEW(regfast_completion, 1);
     CHECK(regfast_submit_match_many(client, "web", keys, 2, remote, local, ERRBUF) == 0);
     while (regfast_next_completion(client, completion) == 0) {
-        CHECK(regfast_ping(client, NULL, ERRBUF) == 0);
+        CHECK(regfast_ping(client, nullptr, ERRBUF) == 0);
     }
     CHECK(completion->code == 0 && completion->user == local);
     CHECK(regfast_local_match_many(reader, keys, 2, local) == 0);
@@ -174,7 +175,8 @@ static void check_lookups(void)
     CHECK(regfast_match_with(client, "web", "bob", 3, options, choice, ERRBUF) == 0 &&
           strcmp(choice->member.id, remote[1].id) == 0);
     choice->is_owner = 0;
-    CHECK(regfast_submit_match_with(client, "web", "bob", 3, options, choice, NULL, ERRBUF) == 0);
+    CHECK(regfast_submit_match_with(client, "web", "bob", 3, options, choice, nullptr, ERRBUF) ==
+          0);
     CHECK(regfast_owners_across_zones(client, "web", "bob", 3, 2, remote, ERRBUF) == 2);
     CHECK(regfast_next_completion(client, NEW(regfast_completion, 1)) == 1 && choice->is_owner);
     CHECK(regfast_local_owners_across_zones(reader, "bob", 3, 2, local) == 2);
@@ -221,7 +223,7 @@ static void check_refusals(struct regfast_registration *registration)
             errx(1, "call %zu has returned %d in a child", i, codes[i]);
         }
     }
-    CHECK(strstr(error, "parent process") != NULL);
+    CHECK(strstr(error, "parent process") != nullptr);
 }
 
 static void await_child(pid_t child)
@@ -235,7 +237,7 @@ static void check_inherited_copy(void)
     struct regfast_client *own_client;
     struct regfast_watch *own_watch;
     struct regfast_watch_status status = {.size = sizeof(status)};
-    CHECK(regfast_open("127.0.0.1:1", NULL, &own_client, ERRBUF) == 0);
+    CHECK(regfast_open("127.0.0.1:1", nullptr, &own_client, ERRBUF) == 0);
     CHECK(regfast_watch_after_fork(own_client, watch, &own_watch, ERRBUF) == 0);
     CHECK(regfast_watch_status(own_watch, &status) == 0 && status.state == REGFAST_WATCH_STALE &&
           status.in_ring_count > 0);
@@ -279,13 +281,13 @@ static int pack_nothing(void *context, const struct regfast_keys *set,
                         struct regfast_message *message)
 {
     (void)context;
-    return set != NULL && message->timeout_ms > 0 ? 0 : -EINVAL;
+    return set != nullptr && message->timeout_ms > 0 ? 0 : -EINVAL;
 }
 
 static int install_nothing(void *context, const void *key, size_t key_size, const void *value,
                            size_t value_size)
 {
-    return context == key || key_size + value_size == 0 || value == NULL ? -EINVAL : 0;
+    return context == key || key_size + value_size == 0 || value == nullptr ? -EINVAL : 0;
 }
 
 static void drop_nothing(void *context, const struct regfast_keys *set)
@@ -378,9 +380,9 @@ int main(int argc, char **argv)
 {
     CHECK(argc == 4);
     open_watch(argv[1], 1);
-    struct regfast_registration *a = join("a", argv[1], NULL);
+    struct regfast_registration *a = join("a", argv[1], nullptr);
     await_ring(watch, 1);
-    struct regfast_registration *b = join("b", argv[1], NULL);
+    struct regfast_registration *b = join("b", argv[1], nullptr);
     struct regfast_registration *c = join("c", argv[2], argv[3]);
     await_ring(watch, 3);
     check_lookups();

@@ -38,10 +38,10 @@ struct rf_gossip {
 struct rf_gossip *fake_gossip_new(void)
 {
     struct rf_gossip *gossip = calloc(1, sizeof(*gossip));
-    RF_ASSERT(gossip != NULL);
+    RF_ASSERT(gossip != nullptr);
     gossip->fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     RF_ASSERT(gossip->fd >= 0);
-    (void)pthread_mutex_init(&gossip->mutex, NULL); /* cannot fail on Linux */
+    (void)pthread_mutex_init(&gossip->mutex, nullptr); /* cannot fail on Linux */
     gossip->last = &gossip->first;
     return gossip;
 }
@@ -49,7 +49,7 @@ struct rf_gossip *fake_gossip_new(void)
 void fake_gossip_free(struct rf_gossip *gossip)
 {
     struct rf_gossip_event *event;
-    while ((event = rf_gossip_event_next(gossip)) != NULL) {
+    while ((event = rf_gossip_event_next(gossip)) != nullptr) {
         rf_gossip_event_free(event);
     }
     (void)close(gossip->fd);
@@ -72,10 +72,10 @@ static void push_to(struct rf_gossip *gossip, const char *group, const char *rep
                     enum rf_member_state state)
 {
     struct fake_event *fake = calloc(1, sizeof(*fake));
-    RF_ASSERT(fake != NULL);
+    RF_ASSERT(fake != nullptr);
     fake->items = calloc(count, sizeof(*fake->items));
     fake->members = calloc(count, sizeof(*fake->members));
-    RF_ASSERT(fake->items != NULL && fake->members != NULL);
+    RF_ASSERT(fake->items != nullptr && fake->members != nullptr);
     for (unsigned i = 0; i < count; i++) {
         struct fake_member *member = &fake->members[i];
         (void)snprintf(member->name, TEXT_SIZE, "%c%u", group[0] == 'w' ? 'm' : group[0],
@@ -118,7 +118,7 @@ void fake_gossip_push_bare(struct rf_gossip *gossip, enum rf_gossip_event_kind k
                            uint64_t isolated_ns)
 {
     struct fake_event *fake = calloc(1, sizeof(*fake));
-    RF_ASSERT(fake != NULL);
+    RF_ASSERT(fake != nullptr);
     fake->event = (struct rf_gossip_event){.kind = kind, .isolated_ns = isolated_ns};
     queue(gossip, fake);
 }
@@ -133,22 +133,22 @@ struct rf_gossip_event *rf_gossip_event_next(struct rf_gossip *gossip)
     eventfd_t count;
     (void)pthread_mutex_lock(&gossip->mutex);
     struct fake_event *fake = gossip->first;
-    if (fake == NULL) {
+    if (fake == nullptr) {
         (void)eventfd_read(gossip->fd, &count);
     } else {
         gossip->first = fake->next;
-        if (gossip->first == NULL) {
+        if (gossip->first == nullptr) {
             gossip->last = &gossip->first;
         }
     }
     (void)pthread_mutex_unlock(&gossip->mutex);
-    return fake == NULL ? NULL : &fake->event;
+    return fake == nullptr ? nullptr : &fake->event;
 }
 
 void rf_gossip_event_free(struct rf_gossip_event *event)
 {
     struct fake_event *fake = (struct fake_event *)event;
-    if (fake == NULL) {
+    if (fake == nullptr) {
         return;
     }
     free(fake->items);
@@ -163,7 +163,7 @@ const char *rf_gossip_member_tag(const struct rf_gossip_member *member, const ch
             return member->tags[i].value;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The list is asked for only when memory was short: then it is for this, too. */

@@ -25,7 +25,7 @@
 /* Defines `next`, the function that this library hides. */
 #define FIND_NEXT(name)                            \
     static __typeof__(name) *next;                 \
-    if (next == NULL) {                            \
+    if (next == nullptr) {                         \
         *(void **)&next = dlsym(RTLD_NEXT, #name); \
     }
 
@@ -44,8 +44,8 @@ static const struct fault {
 __attribute__((constructor)) static void open_fault(void)
 {
     const char *path = getenv("HOST_FAULT");
-    const int fd = path != NULL ? open(path, O_RDONLY | O_CLOEXEC) : -1;
-    fault = mmap(NULL, sizeof(*fault), PROT_READ, MAP_SHARED, fd, 0);
+    const int fd = path != nullptr ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+    fault = mmap(nullptr, sizeof(*fault), PROT_READ, MAP_SHARED, fd, 0);
     if (fault == MAP_FAILED) {
         abort();
     }
@@ -54,7 +54,7 @@ __attribute__((constructor)) static void open_fault(void)
 
 static bool applies(enum kind kind)
 {
-    if (fault == NULL || fault->kind != kind) {
+    if (fault == nullptr || fault->kind != kind) {
         return false;
     }
     char name[16] = "";
@@ -80,25 +80,25 @@ static int fail(void)
 EXPORT void *malloc(size_t size)
 {
     FIND_NEXT(malloc);
-    return lacks(size) ? NULL : next(size);
+    return lacks(size) ? nullptr : next(size);
 }
 
 EXPORT void *calloc(size_t count, size_t size)
 {
     FIND_NEXT(calloc);
-    return lacks(count * size) ? NULL : next(count, size);
+    return lacks(count * size) ? nullptr : next(count, size);
 }
 
 EXPORT void *realloc(void *old, size_t size)
 {
     FIND_NEXT(realloc);
-    return lacks(size) ? NULL : next(old, size);
+    return lacks(size) ? nullptr : next(old, size);
 }
 
 EXPORT void *aligned_alloc(size_t alignment, size_t size)
 {
     FIND_NEXT(aligned_alloc);
-    return lacks(size) ? NULL : next(alignment, size);
+    return lacks(size) ? nullptr : next(alignment, size);
 }
 
 /* The registry uses this function for the tables of rings. */
@@ -106,7 +106,7 @@ EXPORT int posix_memalign(void **ret_memory, size_t alignment, size_t size)
 {
     FIND_NEXT(posix_memalign);
     if (size >= TABLE_SIZE_MIN && applies(SLOW_TABLE)) {
-        (void)poll(NULL, 0, (int)fault->number);
+        (void)poll(nullptr, 0, (int)fault->number);
     }
     return next(ret_memory, alignment, size);
 }
@@ -140,7 +140,7 @@ EXPORT ssize_t write(int fd, const void *bytes, size_t size)
         return -1;
     }
     while (applies(STALLED_DISK)) {
-        (void)poll(NULL, 0, 10);
+        (void)poll(nullptr, 0, 10);
     }
     return next(fd, bytes, size);
 }

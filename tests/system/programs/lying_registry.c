@@ -93,7 +93,7 @@ int main(void)
     (void)printf("port=%u\n", ntohs(address.sin_port));
     (void)fflush(stdout);
     while (true) {
-        int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
+        int fd = accept4(listener, nullptr, nullptr, SOCK_CLOEXEC);
         RF_ASSERT(fd >= 0);
         if (fork() == 0) { /* the one that asks for members stays connected */
             serve(fd);

@@ -122,8 +122,8 @@ static size_t check_reply(struct connection *connection, const uint8_t *data, si
         return 0;
     }
     struct rf_wire_match_reply reply;
-    if (rf_wire_match_reply_decode(data + RF_WIRE_HEADER_SIZE, header.payload_size, &reply, NULL) <
-            0 ||
+    if (rf_wire_match_reply_decode(data + RF_WIRE_HEADER_SIZE, header.payload_size, &reply,
+                                   nullptr) < 0 ||
         reply.owner.id.size != strlen(member) ||
         memcmp(reply.owner.id.data, member, reply.owner.id.size) != 0) {
         fail("a wrong owner", connection);
@@ -216,7 +216,7 @@ static void fill_deaf(void)
             send_requests(&connections[i]);
             quiet = connections[i].sent_size == before ? quiet : 0;
         }
-        (void)nanosleep(&pause, NULL);
+        (void)nanosleep(&pause, nullptr);
     }
 }
 

@@ -58,11 +58,11 @@ uint64_t __wrap_rf_clock_ns(void)
 static int setup(void **state)
 {
     struct fixture *fixture = calloc(1, sizeof(*fixture));
-    const struct rf_log silent = {.write = NULL};
+    const struct rf_log silent = {.write = nullptr};
     assert_non_null(fixture);
     fixture->gossip = fake_gossip_new();
     assert_int_equal(rf_reconciler_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32), SIZE_MAX,
-                                              &silent, &fixture->thread, NULL),
+                                              &silent, &fixture->thread, nullptr),
                      0);
     *state = fixture;
     return 0;
@@ -89,7 +89,7 @@ static struct rf_source *attach(struct rf_gossip_source *source, struct rf_gossi
 static void start(struct fixture *fixture)
 {
     struct rf_source *source = attach(&fixture->source, fixture->gossip);
-    assert_int_equal(rf_reconciler_thread_start(fixture->thread, &source, 1, NULL), 0);
+    assert_int_equal(rf_reconciler_thread_start(fixture->thread, &source, 1, nullptr), 0);
 }
 
 static struct rf_reader *new_reader(struct fixture *fixture)
@@ -112,7 +112,7 @@ static void wait_for_alive(struct rf_reader *reader, size_t count)
     for (int ms = 0; ms < WAIT_MS; ms++) {
         const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(reader));
         const struct rf_group *group = rf_catalog_group(catalog, "web", 3);
-        const size_t in_ring_count = group == NULL ? 0 : group->in_ring_count;
+        const size_t in_ring_count = group == nullptr ? 0 : group->in_ring_count;
         rf_reader_leave(reader);
         if (in_ring_count == count) {
             return;
@@ -156,7 +156,7 @@ static void wait_for_cluster_state(struct rf_reader *reader, enum rf_cluster_sta
 {
     enum rf_cluster_state now = RF_CLUSTER_CURRENT;
     for (int ms = 0; ms < WAIT_MS; ms++) {
-        now = rf_catalog_state(rf_catalog_of(rf_reader_enter(reader)), NULL);
+        now = rf_catalog_state(rf_catalog_of(rf_reader_enter(reader)), nullptr);
         rf_reader_leave(reader);
         if (now == cluster_state) {
             return;
@@ -182,7 +182,7 @@ static void start_with_freshness(struct fixture *fixture)
 {
     struct rf_source *source = attach(&fixture->source, fixture->gossip);
     source->freshness = freshness_by_gossip;
-    assert_int_equal(rf_reconciler_thread_start(fixture->thread, &source, 1, NULL), 0);
+    assert_int_equal(rf_reconciler_thread_start(fixture->thread, &source, 1, nullptr), 0);
 }
 
 static void reconciler_thread_says_how_well_the_registry_hears_the_others(void **state)
@@ -214,7 +214,7 @@ static void the_least_fresh_of_two_sources_sets_the_cluster_state(void **state)
                                          attach(&second_source, second)};
     struct rf_reader *reader = new_reader(fixture);
     sources[0]->freshness = sources[1]->freshness = freshness_by_gossip;
-    assert_int_equal(rf_reconciler_thread_start(fixture->thread, sources, 2, NULL), 0);
+    assert_int_equal(rf_reconciler_thread_start(fixture->thread, sources, 2, nullptr), 0);
 
     fake_gossip_push_bare(first, RF_GOSSIP_EVENT_JOINED, 0);
     fake_gossip_push(first, RF_GOSSIP_EVENT_MEMBER, 9, RF_MEMBER_ALIVE);
@@ -244,9 +244,9 @@ static size_t large_count(struct rf_reader *reader)
 {
     const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(reader));
     const struct rf_group *group = rf_catalog_group(catalog, "large", 5);
-    const struct rf_ring *ring = group == NULL ? NULL : rf_group_for_lookups(group)->ring;
-    const size_t count = ring == NULL ? 0 : rf_ring_members_count(ring);
-    if (group != NULL && ring == NULL) {
+    const struct rf_ring *ring = group == nullptr ? nullptr : rf_group_for_lookups(group)->ring;
+    const size_t count = ring == nullptr ? 0 : rf_ring_members_count(ring);
+    if (group != nullptr && ring == nullptr) {
         rf_group_request(group);
     }
     rf_reader_leave(reader);
@@ -327,10 +327,11 @@ struct churn_reader {
 static bool owner_is_whole(const struct rf_group *group, uint64_t hash)
 {
     const struct rf_member *owner = rf_group_owner(group, hash);
-    return owner == NULL ? group->in_ring_count == 0
-                         : owner == rf_group_member(group, rf_slice_text(owner->id)) &&
-                               rf_member_is_in_ring(owner) && owner->id[0] == 'm' &&
-                               strncmp(owner->id + 1, owner->addr + 1, strlen(owner->id) - 1) == 0;
+    return owner == nullptr
+               ? group->in_ring_count == 0
+               : owner == rf_group_member(group, rf_slice_text(owner->id)) &&
+                     rf_member_is_in_ring(owner) && owner->id[0] == 'm' &&
+                     strncmp(owner->id + 1, owner->addr + 1, strlen(owner->id) - 1) == 0;
 }
 
 static void *read_under_churn(void *context)
@@ -344,18 +345,18 @@ static void *read_under_churn(void *context)
         const struct rf_group *group = rf_catalog_group(catalog, "web", 3);
         churn->has_failed = catalog->version < version;
         version = catalog->version;
-        if (group != NULL && group->ring == NULL && group->in_ring_count > 0) {
+        if (group != nullptr && group->ring == nullptr && group->in_ring_count > 0) {
             rf_group_request(group);
-            group = NULL;
+            group = nullptr;
         }
-        for (int i = 0; i < 64 && group != NULL && !churn->has_failed; i++) {
+        for (int i = 0; i < 64 && group != nullptr && !churn->has_failed; i++) {
             churn->has_failed = !owner_is_whole(group, rf_random_next(&random));
             atomic_store_explicit(&churn->has_looked_up, true, memory_order_relaxed);
         }
         rf_reader_leave(reader);
     }
     free_reader(reader);
-    return NULL;
+    return nullptr;
 }
 
 static void reconciler_thread_shows_readers_whole_catalogs_under_churn(void **state)
@@ -371,7 +372,7 @@ static void reconciler_thread_shows_readers_whole_catalogs_under_churn(void **st
     for (int i = 0; i < READERS_COUNT; i++) {
         readers[i] = (struct churn_reader){
             .fixture = fixture, .is_done = &is_done, .seed = seed + (uint64_t)i};
-        assert_int_equal(pthread_create(&threads[i], NULL, read_under_churn, &readers[i]), 0);
+        assert_int_equal(pthread_create(&threads[i], nullptr, read_under_churn, &readers[i]), 0);
     }
     for (int i = 0; i < CHURN_EVENTS_COUNT; i++) {
         const unsigned number = (unsigned)rf_random_below(&random, CHURN_MEMBERS_COUNT);
@@ -394,7 +395,7 @@ static void reconciler_thread_shows_readers_whole_catalogs_under_churn(void **st
     }
     atomic_store(&is_done, true);
     for (int i = 0; i < READERS_COUNT; i++) {
-        assert_int_equal(pthread_join(threads[i], NULL), 0);
+        assert_int_equal(pthread_join(threads[i], nullptr), 0);
         assert_false(readers[i].has_failed);
         assert_true(atomic_load(&readers[i].has_looked_up));
     }
@@ -412,7 +413,7 @@ void *__wrap_malloc(size_t size)
 {
     const bool is_for_catalog = size >= sizeof(struct rf_catalog);
     return atomic_load(&are_texts_short) || (is_for_catalog && atomic_load(&is_memory_short))
-               ? NULL
+               ? nullptr
                : __real_malloc(size);
 }
 
@@ -420,7 +421,7 @@ static void count_complaint(void *context, enum rf_log_level level, const char *
 {
     (void)context;
     (void)level;
-    atomic_fetch_add(&complaints, strstr(line, "catalog_failed") != NULL);
+    atomic_fetch_add(&complaints, strstr(line, "catalog_failed") != nullptr);
 }
 
 static void reconciler_thread_without_memory_tries_again_when_it_says(void **state)
@@ -430,7 +431,7 @@ static void reconciler_thread_without_memory_tries_again_when_it_says(void **sta
     struct fixture fixture = {.gossip = fake_gossip_new()};
     const struct rf_log log = {.level_max = RF_LOG_ERROR, .write = count_complaint};
     assert_int_equal(rf_reconciler_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), SIZE_MAX, &log,
-                                              &fixture.thread, NULL),
+                                              &fixture.thread, nullptr),
                      0);
     struct rf_reader *reader = new_reader(&fixture);
     start(&fixture);
@@ -519,5 +520,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(
             reconciler_thread_lists_an_omitted_member_when_another_leaves, setup, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

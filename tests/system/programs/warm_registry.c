@@ -15,7 +15,7 @@ struct rf_leases *__wrap_rf_leases_new(const struct rf_leases_config *config,
                                        struct rf_lease_time time)
 {
     struct rf_leases *leases = __real_rf_leases_new(config, time);
-    if (leases != NULL) {
+    if (leases != nullptr) {
         leases->warm_up_left_ns = 0;
     }
     return leases;

@@ -50,13 +50,13 @@ static void print_page(const struct rf_wire_watch_reply *page)
 
 int main(int argc, char **argv)
 {
-    char *colon = argc == 3 ? strrchr(argv[1], ':') : NULL;
-    if (colon == NULL) {
+    char *colon = argc == 3 ? strrchr(argv[1], ':') : nullptr;
+    if (colon == nullptr) {
         return fail("wants HOST:PORT GROUP");
     }
     *colon = '\0';
     struct sockaddr_in address = {.sin_family = AF_INET,
-                                  .sin_port = htons((uint16_t)strtoul(colon + 1, NULL, 10))};
+                                  .sin_port = htons((uint16_t)strtoul(colon + 1, nullptr, 10))};
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (inet_pton(AF_INET, argv[1], &address.sin_addr) != 1 ||
         connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0) {
@@ -76,7 +76,7 @@ int main(int argc, char **argv)
         struct rf_wire_watch_reply page;
         if (header.op != RF_WIRE_WATCH || header.status != RF_WIRE_OK ||
             header.payload_size > sizeof(payload) || !receive(fd, payload, header.payload_size) ||
-            rf_wire_watch_reply_decode(payload, header.payload_size, &page, NULL) < 0) {
+            rf_wire_watch_reply_decode(payload, header.payload_size, &page, nullptr) < 0) {
             return fail("a reply that is no page of a watch");
         }
         print_page(&page);

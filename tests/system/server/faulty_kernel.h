@@ -119,12 +119,12 @@ int __wrap_rf_uring_submit_and_wait(struct io_uring *ring, uint64_t timeout_ns);
 
 static void fault_make_entry_fail(struct io_uring_sqe *sqe, int error)
 {
-    if (sqe == NULL) { /* a queue that was just made has room */
+    if (sqe == nullptr) { /* a queue that was just made has room */
         abort();
     }
     const uint64_t user_data = sqe->user_data;
     const unsigned flags = sqe->flags & IOSQE_CQE_SKIP_SUCCESS;
-    io_uring_prep_rw(IORING_OP_NOP, sqe, -1, NULL, (unsigned)-error, 0);
+    io_uring_prep_rw(IORING_OP_NOP, sqe, -1, nullptr, (unsigned)-error, 0);
     sqe->rw_flags = IORING_NOP_INJECT_RESULT;
     sqe->flags = (uint8_t)flags;
     sqe->user_data = user_data;
@@ -333,10 +333,10 @@ int __wrap_listen(int fd, int backlog)
 
 void *__wrap_malloc(size_t size)
 {
-    return fault_is_now(FAULT_ALLOCATE) ? NULL : __real_malloc(size);
+    return fault_is_now(FAULT_ALLOCATE) ? nullptr : __real_malloc(size);
 }
 
 void *__wrap_calloc(size_t count, size_t size)
 {
-    return fault_is_now(FAULT_ALLOCATE) ? NULL : __real_calloc(count, size);
+    return fault_is_now(FAULT_ALLOCATE) ? nullptr : __real_calloc(count, size);
 }

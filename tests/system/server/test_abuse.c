@@ -90,21 +90,21 @@ static void *run_client(void *context)
         atomic_store(&client->answered, answered);
     }
     close(fd);
-    return NULL;
+    return nullptr;
 }
 
 static void start_clients(struct client *clients, int count, uint32_t requests_max)
 {
     for (int i = 0; i < count; i++) {
         clients[i] = (struct client){.requests_max = requests_max};
-        assert_int_equal(pthread_create(&clients[i].thread, NULL, run_client, &clients[i]), 0);
+        assert_int_equal(pthread_create(&clients[i].thread, nullptr, run_client, &clients[i]), 0);
     }
 }
 
 static void join_clients(struct client *clients, int count)
 {
     for (int i = 0; i < count; i++) {
-        pthread_join(clients[i].thread, NULL);
+        pthread_join(clients[i].thread, nullptr);
         assert_false(clients[i].is_wrong);
     }
 }
@@ -214,5 +214,5 @@ int main(int argc, char **argv)
         STARTS_SERVER(server_stop_in_mid_load_tears_no_reply),
         STARTS_SERVER(server_survives_a_reset_at_every_byte),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -27,11 +27,11 @@ static int start_engine(void **state)
 {
     (void)state;
     if (test_io == RF_IO_EPOLL) {
-        return rf_engine_epoll_new(-1, &engine, NULL);
+        return rf_engine_epoll_new(-1, &engine, nullptr);
     }
     unsigned features = 0;
-    assert_int_equal(rf_engine_uring_probe(test_features_off, &features, NULL), 0);
-    return rf_engine_uring_new(-1, features, RF_ENGINE_BUFFERS_COUNT, &engine, NULL);
+    assert_int_equal(rf_engine_uring_probe(test_features_off, &features, nullptr), 0);
+    return rf_engine_uring_new(-1, features, RF_ENGINE_BUFFERS_COUNT, &engine, nullptr);
 }
 
 static int end_engine(void **state)
@@ -80,7 +80,7 @@ static int open_with_backlog(size_t size, bool wants_bulk)
         .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     int peer_fd = socket(AF_INET, SOCK_STREAM, 0);
     assert_int_equal(connect(peer_fd, (struct sockaddr *)&address, sizeof(address)), 0);
-    int fd = accept4(listener, NULL, NULL, test_io == RF_IO_EPOLL ? SOCK_NONBLOCK : 0);
+    int fd = accept4(listener, nullptr, nullptr, test_io == RF_IO_EPOLL ? SOCK_NONBLOCK : 0);
     assert_true(fd >= 0);
     close(listener);
     connection = (struct rf_engine_socket){.wants_bulk = wants_bulk};
@@ -172,7 +172,7 @@ static void *signal_engine(void *context)
             rf_engine_wake(engine);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void each_event_ends_a_sleep(void **state)
@@ -181,11 +181,11 @@ static void each_event_ends_a_sleep(void **state)
     int pair[2];
     const int type = SOCK_STREAM | (test_io == RF_IO_EPOLL ? SOCK_NONBLOCK : 0);
     assert_int_equal(socketpair(AF_UNIX, type, 0, pair), 0);
-    connection = (struct rf_engine_socket){0};
+    connection = (struct rf_engine_socket){};
     is_closed = false;
     rf_engine_open(engine, &connection, pair[0]);
     pthread_t thread;
-    assert_int_equal(pthread_create(&thread, NULL, signal_engine, &pair[1]), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, signal_engine, &pair[1]), 0);
     while (atomic_load(&handled_count) < SIGNALS_COUNT) {
         const uint64_t start_ms = test_now_ms();
         assert_true(rf_engine_wait(engine, TEST_TIMEOUT_MS * RF_MS) >= 0);
@@ -195,7 +195,7 @@ static void each_event_ends_a_sleep(void **state)
             atomic_fetch_add(&handled_count, 1);
         }
     }
-    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(pthread_join(thread, nullptr), 0);
     rf_engine_close(engine, &connection);
     assert_true(run_until(&is_closed));
     close(pair[1]);
@@ -255,5 +255,5 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup_teardown(each_event_ends_a_sleep, start_engine, end_engine),
         cmocka_unit_test(timeout_counts_the_time_for_which_the_process_is_stopped),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -181,12 +181,12 @@ static void *run_client(void *context)
     struct client *client = context;
     uint64_t end_ms = test_now_ms() + TEST_TIMEOUT_MS;
     struct conversation *talk = malloc(sizeof(*talk));
-    while (talk != NULL && client->answered < client->goal && !client->is_wrong &&
+    while (talk != nullptr && client->answered < client->goal && !client->is_wrong &&
            !client->is_late) {
         converse(client, talk, end_ms);
     }
     free(talk);
-    return NULL;
+    return nullptr;
 }
 
 /* Pings by the hundred, and one that asks for much and reads only when it must. Returns how many
@@ -203,10 +203,10 @@ static uint32_t run_clients(void)
             .window = is_large ? UINT32_MAX : SMALL_WINDOW,
             .goal = 3000,
         };
-        assert_int_equal(pthread_create(&clients[i].thread, NULL, run_client, &clients[i]), 0);
+        assert_int_equal(pthread_create(&clients[i].thread, nullptr, run_client, &clients[i]), 0);
     }
     for (int i = 0; i < CLIENTS; i++) {
-        pthread_join(clients[i].thread, NULL);
+        pthread_join(clients[i].thread, nullptr);
     }
     for (int i = 0; i < CLIENTS; i++) {
         assert_false(clients[i].is_wrong);
@@ -273,7 +273,7 @@ static void accepts_that_fail_are_repeated(void **state)
     run_with_faults(FAULT_ACCEPT, all_errors, ALL_COUNT, 500);
     const int more_errors[] = {EMFILE, ENFILE, ECONNABORTED, EPROTO};
     test_server_end(&server);
-    (void)prepare(NULL);
+    (void)prepare(nullptr);
     run_with_faults(FAULT_ACCEPT, more_errors, 4, 500);
 }
 
@@ -306,7 +306,7 @@ static void sends_that_take_less_go_on_where_they_ended(void **state)
     const int none[] = {0};
     run_with_faults(FAULT_SHORT_SEND, none, 1, 700);
     test_server_end(&server);
-    (void)prepare(NULL);
+    (void)prepare(nullptr);
     atomic_store(&faults.send_buffer_size, 0); /* the kernel's usual ones: all of a send fits */
     run_with_faults(FAULT_SHORT_SEND, none, 1, 700);
 }
@@ -325,7 +325,7 @@ static void wakes_that_fail_do_not_keep_the_server_from_stopping(void **state)
     (void)state;
     const int errors[] = {ECANCELED, ENOBUFS, EAGAIN, EINTR, ENOMEM};
     for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
-        (void)prepare(NULL);
+        (void)prepare(nullptr);
         test_server_start(&server);
         faults_choose(FAULT_WAKE, errors[i], 500);
         (void)run_clients();
@@ -442,5 +442,5 @@ int main(int argc, char **argv)
         FAULT_TEST(closes_that_fail_have_closed),
         FAULT_TEST(memory_that_is_not_there_costs_the_connection_only),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -554,5 +554,5 @@ int main(int argc, char **argv)
         STARTS_SERVER(server_closes_who_does_not_name_a_protocol_in_time),
         STARTS_SERVER(server_sleeps_while_nobody_asks),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

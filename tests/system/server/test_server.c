@@ -50,7 +50,7 @@ static void *send_in_pieces(void *context)
         test_send(sender->fd, sender->data + at, piece);
         at += piece;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Requests of changing kinds; the reply to each comes in order, with its id. */
@@ -78,19 +78,19 @@ static void server_answers_thousands_of_pipelined_requests_in_order(void **state
             size += rf_wire_match_request_encode(data + size, SIZE - size, i, group, key_bytes);
         }
     }
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = (uint64_t)time(nullptr);
     printf("seed %llu\n", (unsigned long long)seed);
     int fd = test_connect(&server);
     struct sender sender = {.fd = fd, .data = data, .size = size, .seed = seed};
     pthread_t thread;
-    assert_int_equal(pthread_create(&thread, NULL, send_in_pieces, &sender), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, send_in_pieces, &sender), 0);
     for (uint32_t i = 0; i < COUNT; i++) {
         struct rf_wire_header header;
         assert_true(test_receive_reply(fd, &header, payload, RF_WIRE_REPLY_SIZE_MAX));
         assert_int_equal(header.request_id, i);
         assert_int_equal(header.status, RF_WIRE_OK);
     }
-    pthread_join(thread, NULL);
+    pthread_join(thread, nullptr);
     close(fd);
     free(payload);
     free(data);
@@ -145,7 +145,7 @@ static void server_sends_a_reply_larger_than_its_buffers(void **state)
         assert_true(test_receive_reply(fd, &header, payload, RF_WIRE_REPLY_SIZE_MAX));
         assert_int_equal(header.request_id, i);
         assert_true(header.payload_size > 400000);
-        assert_int_equal(rf_wire_owners_reply_decode(payload, header.payload_size, &reply, NULL),
+        assert_int_equal(rf_wire_owners_reply_decode(payload, header.payload_size, &reply, nullptr),
                          0);
         assert_int_equal(reply.count, RF_WIRE_KEYS_MAX);
     }
@@ -319,14 +319,14 @@ static void *publish_often(void *context)
         test_sleep_ms(1);
     }
     rf_member_table_free(table);
-    return NULL;
+    return nullptr;
 }
 
 static void server_answers_while_catalogs_change(void **state)
 {
     (void)state;
     pthread_t thread;
-    assert_int_equal(pthread_create(&thread, NULL, publish_often, &server), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, publish_often, &server), 0);
     int fds[4];
     for (int i = 0; i < 4; i++) {
         fds[i] = test_connect(&server);
@@ -339,7 +339,7 @@ static void server_answers_while_catalogs_change(void **state)
     for (int i = 0; i < 4; i++) {
         close(fds[i]);
     }
-    pthread_join(thread, NULL);
+    pthread_join(thread, nullptr);
 }
 
 int main(int argc, char **argv)
@@ -359,5 +359,5 @@ int main(int argc, char **argv)
         WITH_SERVER(server_survives_peers_that_vanish),
         WITH_SERVER(server_answers_while_catalogs_change),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -32,7 +32,7 @@ static void server_stop_answers_all_that_had_been_received(void **state)
     enum { CONNECTIONS = 8, COUNT = 500 }; /* 38 KB each: the sockets hold all of it */
     int fds[CONNECTIONS];
     uint8_t frame[RF_WIRE_HEADER_SIZE + 64];
-    uint8_t payload[64] = {0};
+    uint8_t payload[64] = {};
     for (int i = 0; i < CONNECTIONS; i++) {
         fds[i] = test_connect(&server);
     }
@@ -80,7 +80,7 @@ static void *ask_until_closed(void *context)
         atomic_fetch_add(&load->answered, 1);
     }
     close(fd);
-    return NULL;
+    return nullptr;
 }
 
 static void server_stop_under_load_ends_and_loses_no_reply(void **state)
@@ -95,7 +95,7 @@ static void server_stop_under_load_ends_and_loses_no_reply(void **state)
     for (int i = 0; i < THREADS; i++) {
         loads[i].server = &server;
         loads[i].is_stopping = &is_stopping;
-        assert_int_equal(pthread_create(&threads[i], NULL, ask_until_closed, &loads[i]), 0);
+        assert_int_equal(pthread_create(&threads[i], nullptr, ask_until_closed, &loads[i]), 0);
     }
     for (int i = 0; i < THREADS; i++) {
         while (atomic_load(&loads[i].answered) < 50) {
@@ -105,7 +105,7 @@ static void server_stop_under_load_ends_and_loses_no_reply(void **state)
     atomic_store(&is_stopping, true);
     assert_int_equal(rf_server_stop(server.server, TEST_TIMEOUT_MS), 0);
     for (int i = 0; i < THREADS; i++) {
-        pthread_join(threads[i], NULL);
+        pthread_join(threads[i], nullptr);
         assert_false(loads[i].is_lost);
     }
     assert_int_equal(test_try_connect(&server, 0), -1); /* the port is closed */
@@ -170,7 +170,7 @@ static void server_stop_drops_who_does_not_read_at_the_time_limit(void **state)
 static int start_on(const char *addr, struct rf_error *err)
 {
     struct rf_server_config config = server.config;
-    struct rf_server *other = NULL;
+    struct rf_server *other = nullptr;
     config.addr = addr;
     int code = rf_server_start(&config, &other, err);
     rf_server_free(other);
@@ -244,7 +244,7 @@ static void server_that_cannot_start_whole_leaves_nothing_open(void **state)
         code = start_on("127.0.0.1:0", &err);
         assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
         assert_int_equal(descriptors_count(), before);
-        if (code == -EMFILE && strstr(err.text, "worker") != NULL) {
+        if (code == -EMFILE && strstr(err.text, "worker") != nullptr) {
             assert_non_null(strstr(err.text, "raise the limit of open files"));
             failed_count++;
         }
@@ -261,7 +261,7 @@ static void listeners_all_get_connections(void **state)
     enum { LISTENERS = 3, COUNT = 200 };
     int fds[LISTENERS];
     int clients[COUNT];
-    unsigned accepted[LISTENERS] = {0};
+    unsigned accepted[LISTENERS] = {};
     struct rf_error err;
     assert_int_equal(rf_listeners_open("127.0.0.1:0", fds, LISTENERS, &err), 0);
     const uint16_t port = rf_socket_address(fds[0]).port;
@@ -279,7 +279,7 @@ static void listeners_all_get_connections(void **state)
         assert_true(poll(ready, LISTENERS, TEST_TIMEOUT_MS) > 0);
         for (int i = 0; i < LISTENERS; i++) {
             if (ready[i].revents != 0) {
-                int fd = accept(fds[i], NULL, NULL);
+                int fd = accept(fds[i], nullptr, nullptr);
                 assert_true(fd >= 0);
                 close(fd);
                 accepted[i]++;
@@ -319,15 +319,15 @@ static void forbid_io_uring(int error)
 static int start_without_io_uring(int error)
 {
     bool is_missing = error == EPERM || error == ENOSYS || error == EACCES;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     forbid_io_uring(error);
     memset(&server, 0, sizeof(server));
     rf_publisher_init(&server.publisher, &sample_catalog()->published);
     struct rf_server_config config = {
         .addr = "127.0.0.1:0", .io = RF_IO_URING, .workers = 1, .publisher = &server.publisher};
     if (rf_server_start(&config, &server.server, &err) != -error ||
-        strstr(err.text, strerror(error)) == NULL ||
-        (is_missing && strstr(err.text, "-io epoll") == NULL)) {
+        strstr(err.text, strerror(error)) == nullptr ||
+        (is_missing && strstr(err.text, "-io epoll") == nullptr)) {
         fprintf(stderr, "uring: %s\n", err.text);
         return 1;
     }
@@ -337,7 +337,7 @@ static int start_without_io_uring(int error)
         return code == -error ? 0 : 2;
     }
     if (code < 0 || strcmp(rf_server_info(server.server)->engine, "epoll") != 0 ||
-        strstr(rf_server_info(server.server)->engine_reason, strerror(error)) == NULL) {
+        strstr(rf_server_info(server.server)->engine_reason, strerror(error)) == nullptr) {
         fprintf(stderr, "auto: %s\n", err.text);
         return 3;
     }
@@ -355,7 +355,7 @@ static void server_without_io_uring_falls_back_or_says_what_to_do(void **state)
     (void)state;
     const int errors[] = {EPERM, ENOSYS, EACCES, ENOMEM, EMFILE};
     for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
-        fflush(NULL);
+        fflush(nullptr);
         pid_t child = fork();
         assert_true(child >= 0);
         if (child == 0) {
@@ -386,5 +386,5 @@ int main(int argc, char **argv)
         WITH_SERVER(server_refuses_bad_addresses_and_says_why),
         WITH_SERVER(server_that_cannot_start_whole_leaves_nothing_open),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

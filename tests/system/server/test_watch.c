@@ -79,7 +79,7 @@ static struct rf_wire_watch_reply take_page(int fd, uint32_t id)
     assert_int_equal(header.op, RF_WIRE_WATCH);
     assert_int_equal(header.status, RF_WIRE_OK);
     assert_int_equal(header.request_id, id);
-    assert_int_equal(rf_wire_watch_reply_decode(payload, header.payload_size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_watch_reply_decode(payload, header.payload_size, &reply, nullptr), 0);
     return reply;
 }
 
@@ -283,8 +283,8 @@ static void watches_and_requests_share_a_connection(void **state)
             struct rf_wire_watch_reply reply;
             assert_int_equal(header.op, RF_WIRE_WATCH);
             assert_uint_in_range(header.request_id, 1000000, 1000003);
-            assert_int_equal(rf_wire_watch_reply_decode(payload, header.payload_size, &reply, NULL),
-                             0);
+            assert_int_equal(
+                rf_wire_watch_reply_decode(payload, header.payload_size, &reply, nullptr), 0);
             is_told[header.request_id - 1000000] = true;
             seen = reply.head.version > seen ? reply.head.version : seen;
         }
@@ -293,7 +293,8 @@ static void watches_and_requests_share_a_connection(void **state)
         struct rf_wire_header header;
         struct rf_wire_watch_reply reply;
         assert_true(test_receive_reply(fd, &header, payload, sizeof(payload)));
-        assert_int_equal(rf_wire_watch_reply_decode(payload, header.payload_size, &reply, NULL), 0);
+        assert_int_equal(rf_wire_watch_reply_decode(payload, header.payload_size, &reply, nullptr),
+                         0);
         watch += reply.head.version == version;
     }
     for (int i = 0; i < 4; i++) {
@@ -329,7 +330,8 @@ static void watcher_that_asks_without_a_pause_is_told(void **state)
             continue;
         }
         assert_int_equal(header.op, RF_WIRE_WATCH);
-        assert_int_equal(rf_wire_watch_reply_decode(payload, header.payload_size, &reply, NULL), 0);
+        assert_int_equal(rf_wire_watch_reply_decode(payload, header.payload_size, &reply, nullptr),
+                         0);
         has_big = has_big || (header.request_id == 2 && !reply.more);
         if (header.request_id == 1 && changes < CHANGES) {
             assert_true(reply.head.digest == group_now("web")->digest);
@@ -381,7 +383,8 @@ static void slow_reader_is_told_the_latest_and_costs_little(void **state)
         struct rf_wire_watch_reply reply;
         assert_true(test_receive_reply(fd, &header, payload, sizeof(payload)));
         assert_uint_in_range(header.request_id, 0, WATCHES - 1);
-        assert_int_equal(rf_wire_watch_reply_decode(payload, header.payload_size, &reply, NULL), 0);
+        assert_int_equal(rf_wire_watch_reply_decode(payload, header.payload_size, &reply, nullptr),
+                         0);
         if (!reply.more && reply.head.version == version) {
             assert_false(is_latest[header.request_id]);
             is_latest[header.request_id] = true;
@@ -563,5 +566,5 @@ int main(int argc, char **argv)
         WATCH_TEST(server_stop_ends_watches_in_good_order),
         WATCH_TEST(watch_that_begins_during_a_change_misses_nothing),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -53,7 +53,7 @@ static const char *verdict_on_vsn(const uint8_t *vsn, uint8_t size)
     rf_pack_uint(&packer, 7946);
     rf_pack_raw(&packer, rf_slice_text("Vsn"));
     rf_pack_raw(&packer, rf_slice(vsn, size));
-    return message_rules_check_packet(NULL, rf_packer_slice(&packer));
+    return message_rules_check_packet(nullptr, rf_packer_slice(&packer));
 }
 
 static void the_version_vector_has_six_bytes_in_order(void **state)
@@ -73,7 +73,7 @@ static void the_version_vector_has_six_bytes_in_order(void **state)
 static void an_address_keeps_its_form(void **state)
 {
     (void)state;
-    struct message_rules_view view = {0};
+    struct message_rules_view view = {};
     struct rf_message message = alive();
     assert_null(verdict(&view, &message));
     message.alive.address = (struct rf_address){
@@ -88,9 +88,9 @@ static void the_incarnation_has_a_limit(void **state)
     (void)state;
     struct rf_message message = alive();
     message.alive.incarnation = UINT32_MAX - (1u << 20);
-    assert_null(verdict(NULL, &message));
+    assert_null(verdict(nullptr, &message));
     message.alive.incarnation++;
-    assert_non_null(verdict(NULL, &message));
+    assert_non_null(verdict(nullptr, &message));
 }
 
 static const char *verdict_on_query(const char *name, struct rf_slice filters,
@@ -102,7 +102,7 @@ static const char *verdict_on_query(const char *name, struct rf_slice filters,
         .query = {.name = rf_slice_text(name), .filters = filters, .payload = payload}};
     rf_pack_byte(&packer, RF_MESSAGE_USER);
     assert_true(rf_serf_message_encode(&message, &packer) > 0);
-    return message_rules_check_packet(NULL, rf_packer_slice(&packer));
+    return message_rules_check_packet(nullptr, rf_packer_slice(&packer));
 }
 
 /* The first filter of each query selects no node, so that no receiver would act on it. */
@@ -111,7 +111,7 @@ static void filters_have_a_type_and_changes_of_keys_a_payload(void **state)
     (void)state;
     const struct rf_slice nobody = rf_slice("\x91\xa2\x00\x90", 4);
     const struct rf_slice two_filters = rf_slice("\x92\xa2\x00\x90\xa0", 5);
-    const struct rf_slice nothing = rf_slice(NULL, 0);
+    const struct rf_slice nothing = rf_slice(nullptr, 0);
     assert_null(verdict_on_query("deploy", nobody, nothing));
     assert_non_null(verdict_on_query("deploy", two_filters, nothing));
     static const char *const names[] = {"_serf_install-key", "_serf_use-key", "_serf_remove-key"};
@@ -132,7 +132,7 @@ static const char *verdict_on_push_pull(uint64_t nodes_count, uint64_t state_siz
     memcpy(node.vsn, rf_vsn_ours, RF_VSN_SIZE);
     assert_true(rf_push_node_state_encode(&node, &packer) > 0);
     rf_pack_bytes(&packer, rf_slice_text("\x02\x80"));
-    return message_rules_check_stream(NULL, rf_packer_slice(&packer));
+    return message_rules_check_stream(nullptr, rf_packer_slice(&packer));
 }
 
 static void a_stream_holds_what_its_header_says(void **state)
@@ -142,9 +142,9 @@ static void a_stream_holds_what_its_header_says(void **state)
     assert_non_null(verdict_on_push_pull(2, 2));
     assert_non_null(verdict_on_push_pull(0, 2));
     assert_non_null(verdict_on_push_pull(1, 3));
-    assert_non_null(message_rules_check_stream(NULL, rf_slice(NULL, 0)));
-    assert_non_null(message_rules_check_stream(NULL, rf_slice_text("\x06\x80")));
-    assert_non_null(message_rules_check_stream(NULL, rf_slice_text("\x20\x80")));
+    assert_non_null(message_rules_check_stream(nullptr, rf_slice(nullptr, 0)));
+    assert_non_null(message_rules_check_stream(nullptr, rf_slice_text("\x06\x80")));
+    assert_non_null(message_rules_check_stream(nullptr, rf_slice_text("\x20\x80")));
 }
 
 static void a_packet_has_a_type_and_all_its_parts(void **state)
@@ -152,10 +152,10 @@ static void a_packet_has_a_type_and_all_its_parts(void **state)
     (void)state;
     static const uint8_t parts_none[] = {RF_MESSAGE_COMPOUND, 0};
     static const uint8_t part_cut[] = {RF_MESSAGE_COMPOUND, 1, 0, 9, 0};
-    assert_non_null(message_rules_check_packet(NULL, rf_slice(NULL, 0)));
-    assert_non_null(message_rules_check_packet(NULL, rf_slice(parts_none, sizeof(parts_none))));
-    assert_non_null(message_rules_check_packet(NULL, rf_slice(part_cut, sizeof(part_cut))));
-    assert_non_null(message_rules_check_packet(NULL, rf_slice_text("\x06\x80")));
+    assert_non_null(message_rules_check_packet(nullptr, rf_slice(nullptr, 0)));
+    assert_non_null(message_rules_check_packet(nullptr, rf_slice(parts_none, sizeof(parts_none))));
+    assert_non_null(message_rules_check_packet(nullptr, rf_slice(part_cut, sizeof(part_cut))));
+    assert_non_null(message_rules_check_packet(nullptr, rf_slice_text("\x06\x80")));
 }
 
 int main(void)
@@ -168,5 +168,5 @@ int main(void)
         cmocka_unit_test(a_stream_holds_what_its_header_says),
         cmocka_unit_test(a_packet_has_a_type_and_all_its_parts),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -13,5 +13,5 @@ __attribute__((constructor)) static void isolate(void)
 {
     /* glibc has these two sources built in since 2.34: /etc/hosts, and /etc/resolv.conf. */
     (void)__nss_configure_lookup("hosts", "files dns");
-    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, NULL);
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, nullptr);
 }

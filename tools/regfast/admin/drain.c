@@ -34,14 +34,14 @@ static void print_drains(const json_t *drains)
 
 static int list(const struct cli_options *options)
 {
-    if (options->arguments_count > 0 || options->reason != NULL || options->force ||
+    if (options->arguments_count > 0 || options->reason != nullptr || options->force ||
         options->has_wait) {
         return rf_cli_fail(-EINVAL,
                            "drain: expected GROUP and ID, or nothing to list the drained members");
     }
-    struct rf_error err = {0};
+    struct rf_error err = {};
     json_t *result;
-    const int code = rf_cli_api_send(options, "GET", "/v1/drains", NULL, &result, &err);
+    const int code = rf_cli_api_send(options, "GET", "/v1/drains", nullptr, &result, &err);
     if (code < 0) {
         json_decref(result);
         return rf_cli_fail(code, "%s", err.text);
@@ -72,15 +72,15 @@ static int change(const struct cli_options *options, const char *member_path, js
 {
     char path[CLI_PATH_SIZE];
     (void)snprintf(path, sizeof(path), "%s/drain", member_path);
-    struct rf_error err = {0};
+    struct rf_error err = {};
     json_t *result;
     const int code =
-        rf_cli_api_send(options, body != NULL ? "PUT" : "DELETE", path, body, &result, &err);
+        rf_cli_api_send(options, body != nullptr ? "PUT" : "DELETE", path, body, &result, &err);
     int status = CLI_OK;
-    if (result != NULL && options->json) {
+    if (result != nullptr && options->json) {
         status = rf_cli_print_json(json_incref(result));
-    } else if (result != NULL) {
-        rf_cli_print("%s '%s' in group '%s'\n", body != NULL ? "drained" : "undrained",
+    } else if (result != nullptr) {
+        rf_cli_print("%s '%s' in group '%s'\n", body != nullptr ? "drained" : "undrained",
                      options->arguments[1], options->arguments[0]);
     }
     json_decref(result);
@@ -104,7 +104,7 @@ static int read_progress(const struct cli_options *options, const char *path,
                          struct progress *ret_progress, struct rf_error *err)
 {
     json_t *member;
-    const int code = rf_cli_api_send(options, "GET", path, NULL, &member, err);
+    const int code = rf_cli_api_send(options, "GET", path, nullptr, &member, err);
     if (code >= 0) {
         const char *state = rf_cli_field(member, "state", "");
         (void)snprintf(ret_progress->state, sizeof(ret_progress->state), "%s", state);
@@ -156,7 +156,7 @@ static int check_for_loss(const char *id, const struct progress *progress, json_
 static void print_progress(const char *id, const struct progress *progress,
                            const struct progress *shown)
 {
-    const double share = strtod(progress->status, NULL);
+    const double share = strtod(progress->status, nullptr);
     if (share > 0 && strcmp(progress->status, shown->status) != 0) {
         (void)fprintf(stderr, "%s has still to hand over %.2f%% of the group's keys\n",
                       RF_QUOTED(id), 100 * share);
@@ -185,12 +185,12 @@ static int await_handover(const struct cli_options *options, const char *path, j
     const char *id = options->arguments[1];
     const uint64_t start_ns = rf_clock_ns();
     const uint64_t wait_ms = options->wait_ms > STATUS_AGE_MS ? options->wait_ms : STATUS_AGE_MS;
-    struct progress shown = {0};
-    struct rf_error err = {0};
+    struct progress shown = {};
+    struct rf_error err = {};
     (void)fflush(stdout);
     for (;; rf_clock_sleep(POLL_MS * RF_MS)) {
         const uint64_t elapsed_ms = (rf_clock_ns() - start_ns) / RF_MS;
-        struct progress progress = {0};
+        struct progress progress = {};
         const int code = read_progress(options, path, &progress, &err);
         if (code == REGFAST_ENOTFOUND) {
             return rf_cli_fail(
@@ -228,7 +228,7 @@ int rf_cli_drain(const struct cli_options *options)
     if (options->arguments_count < 2) {
         return list(options);
     }
-    if (options->reason != NULL && !rf_text_is_printable(options->reason)) {
+    if (options->reason != nullptr && !rf_text_is_printable(options->reason)) {
         return rf_cli_fail(-EINVAL, "-reason %s: only printable characters are allowed",
                            RF_QUOTED(options->reason));
     }
@@ -236,8 +236,8 @@ int rf_cli_drain(const struct cli_options *options)
     if (make_path(options, path) != CLI_OK) {
         return CLI_USAGE;
     }
-    struct progress member = {0};
-    struct rf_error err = {0};
+    struct progress member = {};
+    struct rf_error err = {};
     int code = options->has_wait ? read_progress(options, path, &member, &err) : 0;
     if (code < 0 && code != REGFAST_ENOTFOUND) {
         return rf_cli_fail(code, "-wait needs to read the member, so nothing was drained: %s",
@@ -271,5 +271,5 @@ int rf_cli_drain(const struct cli_options *options)
 int rf_cli_undrain(const struct cli_options *options)
 {
     char path[CLI_PATH_SIZE];
-    return make_path(options, path) != CLI_OK ? CLI_USAGE : change(options, path, NULL);
+    return make_path(options, path) != CLI_OK ? CLI_USAGE : change(options, path, nullptr);
 }

@@ -8,7 +8,7 @@
 
 int rf_cli_force_leave(const struct cli_options *options)
 {
-    json_t *result = NULL;
+    json_t *result = nullptr;
     json_t *request = json_pack("{s:o, s:b}", "name", rf_cli_json_name(options->arguments[0]),
                                 "prune", options->prune);
     int status = rf_cli_admin_post(options, "/v1/admin/force-leave", request, &result);

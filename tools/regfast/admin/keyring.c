@@ -33,7 +33,7 @@ static int run(const struct cli_options *options, const char *operation, const c
 {
     json_t *result;
     const int status = rf_cli_keyring_ask(options, operation, key, &result);
-    if (result == NULL) {
+    if (result == nullptr) {
         return status;
     }
     const int printed = options->json ? rf_cli_print_json(json_incref(result)) : print_keys(result);
@@ -58,7 +58,7 @@ static int run_with_input(const struct cli_options *options, const char *operati
 int rf_cli_keyring(const struct cli_options *options)
 {
     const char *operation = options->arguments[0];
-    const char *key = options->arguments_count > 1 ? options->arguments[1] : NULL;
+    const char *key = options->arguments_count > 1 ? options->arguments[1] : nullptr;
     if (strcmp(operation, "rotate") == 0) {
         return rf_cli_keyring_rotate(options);
     }
@@ -68,13 +68,13 @@ int rf_cli_keyring(const struct cli_options *options)
         return rf_cli_fail(
             -EINVAL, "keyring: unknown operation, allowed list, install, use, remove, rotate");
     }
-    if ((key == NULL) != is_list) {
+    if ((key == nullptr) != is_list) {
         return rf_cli_fail(-EINVAL, "keyring: expected list, or install, use or remove and a KEY");
     }
-    if (key != NULL && strcmp(key, "-") == 0) {
+    if (key != nullptr && strcmp(key, "-") == 0) {
         return run_with_input(options, operation);
     }
-    if (key != NULL && strlen(key) != RF_KEY_FINGERPRINT_SIZE - 1) {
+    if (key != nullptr && strlen(key) != RF_KEY_FINGERPRINT_SIZE - 1) {
         return rf_cli_fail(-EINVAL,
                            "keyring %s: expected a fingerprint, or - with the key on standard "
                            "input, because other users can see arguments",

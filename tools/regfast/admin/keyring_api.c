@@ -26,10 +26,10 @@ int rf_cli_keyring_ask(const struct cli_options *options, const char *operation,
     (void)snprintf(path, sizeof(path), "/v1/admin/keyring/%s", operation);
     json_t *request =
         json_pack("{s:I, s:b}", "relay", (json_int_t)options->relay, "force", options->force);
-    if (key != NULL) {
+    if (key != nullptr) {
         (void)json_object_set_new(request, "key", rf_cli_json_name(key));
     }
-    *ret_result = NULL;
+    *ret_result = nullptr;
     const int status = rf_cli_admin_post(options, path, request, ret_result);
     if (status != CLI_OK) {
         return status;

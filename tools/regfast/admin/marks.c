@@ -18,9 +18,9 @@ static void add_row(struct rf_table *table, enum rf_mark_kind kind, const json_t
 {
     rf_table_add(table, "%s", rf_cli_field(mark, "group", "-"));
     if (kind == RF_MARK_PIN) {
-        const char *key = rf_cli_field(mark, "key", NULL);
-        rf_table_add(table, "%s%s", key != NULL ? "" : "hash:",
-                     key != NULL ? key : rf_cli_field(mark, "position", "-"));
+        const char *key = rf_cli_field(mark, "key", nullptr);
+        rf_table_add(table, "%s%s", key != nullptr ? "" : "hash:",
+                     key != nullptr ? key : rf_cli_field(mark, "position", "-"));
     }
     if (kind != RF_MARK_REBALANCING_OFF) {
         rf_table_add(table, "%s", rf_cli_field(mark, "id", "-"));
@@ -59,8 +59,8 @@ static void print_marks(enum rf_mark_kind kind, const json_t *marks)
 static int print_rebalancing(const struct cli_options *options, json_t *result)
 {
     char error[REGFAST_ERROR_SIZE];
-    const struct regfast_member_list none = {0};
-    struct regfast_member_list *members = NULL;
+    const struct regfast_member_list none = {};
+    struct regfast_member_list *members = nullptr;
     const char *group = options->arguments[0];
     const int code = regfast_members(options->client, group, &members, error, sizeof(error));
     if (code < 0 && code != REGFAST_ENOTFOUND) {
@@ -84,7 +84,7 @@ static int print_rebalancing(const struct cli_options *options, json_t *result)
 /* Lists the marks of all groups, or of the one that is the only argument. */
 static int list(const struct cli_options *options, enum rf_mark_kind kind, const char *usage)
 {
-    if (options->arguments_count > 1 || options->reason != NULL || options->force) {
+    if (options->arguments_count > 1 || options->reason != nullptr || options->force) {
         return rf_cli_fail(-EINVAL, "%s, or at most GROUP for a list", usage);
     }
     char group[CLI_ESCAPED_SIZE] = "";
@@ -95,15 +95,15 @@ static int list(const struct cli_options *options, enum rf_mark_kind kind, const
     char path[CLI_PATH_SIZE];
     (void)snprintf(path, sizeof(path), "/v1/marks?kind=%s&group=%s", rf_mark_kind_names[kind],
                    group);
-    json_t *result = NULL;
-    struct rf_error err = {0};
-    const int code = rf_cli_api_send(options, "GET", path, NULL, &result, &err);
+    json_t *result = nullptr;
+    struct rf_error err = {};
+    const int code = rf_cli_api_send(options, "GET", path, nullptr, &result, &err);
     if (code < 0) {
         json_decref(result);
         return rf_cli_fail(code, "%s", err.text);
     }
     if (kind == RF_MARK_REBALANCING_OFF && options->arguments_count == 1 &&
-        options->admin == NULL) {
+        options->admin == nullptr) {
         return print_rebalancing(options, result);
     }
     if (options->json) {
@@ -141,8 +141,8 @@ static int format_path(const struct rf_mark *mark, char path[CLI_PATH_SIZE])
 static json_t *body_of(const struct cli_options *options, const struct rf_mark *mark)
 {
     return json_pack("{s:o*, s:s*, s:s*, s:b}", "weight",
-                     mark->kind == RF_MARK_WEIGHT ? json_integer(mark->weight) : NULL, "id",
-                     mark->kind == RF_MARK_PIN ? mark->id : NULL, "reason", options->reason,
+                     mark->kind == RF_MARK_WEIGHT ? json_integer(mark->weight) : nullptr, "id",
+                     mark->kind == RF_MARK_PIN ? mark->id : nullptr, "reason", options->reason,
                      "force", options->force);
 }
 
@@ -164,7 +164,7 @@ static void print_change(const struct rf_mark *mark)
 
 static int check_printable(const char *what, const char *text)
 {
-    if (text != NULL && !rf_text_is_printable(text)) {
+    if (text != nullptr && !rf_text_is_printable(text)) {
         return rf_cli_fail(-EINVAL, "%s %s: only printable characters are allowed", what,
                            RF_QUOTED(text));
     }
@@ -180,15 +180,15 @@ static int change(const struct cli_options *options, struct rf_mark mark)
         check_printable("ID", mark.id) != CLI_OK || format_path(&mark, path) != CLI_OK) {
         return CLI_USAGE;
     }
-    json_t *body = mark.is_lifted ? NULL : body_of(options, &mark);
-    json_t *result = NULL;
-    struct rf_error err = {0};
+    json_t *body = mark.is_lifted ? nullptr : body_of(options, &mark);
+    json_t *result = nullptr;
+    struct rf_error err = {};
     const int code =
         rf_cli_api_send(options, mark.is_lifted ? "DELETE" : "PUT", path, body, &result, &err);
     json_decref(body);
-    if (result != NULL && options->json) {
+    if (result != nullptr && options->json) {
         (void)rf_cli_print_json(json_incref(result)); /* it fails only without a document */
-    } else if (result != NULL) {
+    } else if (result != nullptr) {
         print_change(&mark);
     }
     json_decref(result);

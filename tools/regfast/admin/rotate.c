@@ -48,12 +48,12 @@ static int change(const struct cli_options *options, const char *operation, cons
 static int remove_others(const struct cli_options *options, const char *kept)
 {
     json_t *list;
-    int status = rf_cli_keyring_ask(options, "list", NULL, &list);
+    int status = rf_cli_keyring_ask(options, "list", nullptr, &list);
     const json_t *keys = json_object_get(list, "keys");
     for (size_t i = 0; status == CLI_OK && i < json_array_size(keys); i++) {
         const json_t *key = json_array_get(keys, i);
         const char *fingerprint = rf_cli_field(key, "fingerprint", "?");
-        if (kept != NULL ? strcmp(fingerprint, kept) == 0 : rf_cli_number(key, "primary") > 0) {
+        if (kept != nullptr ? strcmp(fingerprint, kept) == 0 : rf_cli_number(key, "primary") > 0) {
             continue;
         }
         json_int_t count;
@@ -73,7 +73,7 @@ static int rotate_by_gossip(const struct cli_options *options, struct rf_slice k
     char text[RF_BASE64_SIZE(RF_KEY_SIZE_MAX) + 1];
     rf_base64_encode(key.data, key.size, text);
     json_int_t count;
-    int status = remove_others(options, NULL); /* interrupted runs must not fill the keyring */
+    int status = remove_others(options, nullptr); /* interrupted runs must not fill the keyring */
     if (status == CLI_OK) {
         status = change(options, "install", text, &count);
     }
@@ -112,7 +112,7 @@ static bool has_keyring(const json_t *node, const struct rf_keyring *keyring)
     bool is_equal = json_array_size(keys) == count;
     for (size_t i = 0; is_equal && i < count; i++) {
         const char *fingerprint = json_string_value(json_array_get(keys, i));
-        const size_t at = fingerprint != NULL ? find(keyring, fingerprint) : count;
+        const size_t at = fingerprint != nullptr ? find(keyring, fingerprint) : count;
         is_equal = i == 0 ? at == 0 : at < count;
     }
     return is_equal;
@@ -147,8 +147,8 @@ static int verify(const struct cli_options *options, const char *path,
                   const struct rf_keyring *keyring)
 {
     json_t *list;
-    int status = rf_cli_keyring_ask(options, "list", NULL, &list);
-    const json_t *nodes = status == CLI_OK ? json_object_get(list, "nodes") : NULL;
+    int status = rf_cli_keyring_ask(options, "list", nullptr, &list);
+    const json_t *nodes = status == CLI_OK ? json_object_get(list, "nodes") : nullptr;
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         const int checked = check_node(json_array_get(nodes, i), path, keyring);
         status = checked != CLI_OK ? checked : status;
@@ -172,7 +172,7 @@ struct rotation {
 
 static int rotation_read(const char *keyring_path, struct rotation *rotation, struct rf_error *err)
 {
-    struct rf_slice text = {0};
+    struct rf_slice text = {};
     (void)snprintf(rotation->path, sizeof(rotation->path), "%s.rotation", keyring_path);
     const int code = rf_text_file_read(rotation->path, RF_KEY_FINGERPRINT_SIZE, &text, err);
     (void)snprintf(rotation->fingerprint, sizeof(rotation->fingerprint), "%s",
@@ -212,7 +212,7 @@ static int take_step(const struct cli_options *options, const char *path,
 {
     static const char *const texts[STEPS_COUNT][2] = {
         {"added the key", "to"}, {"moved the key", "to the top of"}, {"left only the key", "in"}};
-    struct rf_error err = {0};
+    struct rf_error err = {};
     struct rotation rotation;
     int step = rotation_read(path, &rotation, &err);
     if (step < 0) {
@@ -241,7 +241,7 @@ static int take_step(const struct cli_options *options, const char *path,
 static int rotate_by_file(const struct cli_options *options, const char *path,
                           struct rf_slice new_key)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     struct rf_keyring *keyring;
     if (rf_keyring_file_load(path, &keyring, &err) < 0) {
         return rf_cli_fail(-EINVAL, "%s", err.text);

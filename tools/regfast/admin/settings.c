@@ -23,7 +23,7 @@ int rf_cli_cluster_size(const struct cli_options *options)
         }
         (void)json_object_set_new(request, "size", json_integer(size)); /* else it is only shown */
     }
-    json_t *result = NULL;
+    json_t *result = nullptr;
     const int status = rf_cli_admin_post(options, "/v1/admin/cluster-size", request, &result);
     if (status != CLI_OK) {
         return status;
@@ -57,7 +57,7 @@ int rf_cli_panic_threshold(const struct cli_options *options)
         }
         (void)json_object_set_new(request, "percent", json_integer(percent));
     }
-    json_t *result = NULL;
+    json_t *result = nullptr;
     const int status = rf_cli_admin_post(options, "/v1/admin/panic-threshold", request, &result);
     if (status != CLI_OK) {
         return status;

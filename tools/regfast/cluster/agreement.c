@@ -24,12 +24,12 @@ bool rf_cli_all_agree(const struct cli_cluster *cluster)
 static const char *info_of(const struct cli_registry *registry, const char *name)
 {
     const char *text = rf_cli_info_text(registry, name);
-    return text != NULL ? text : "-"; /* it needs the grant monitor */
+    return text != nullptr ? text : "-"; /* it needs the grant monitor */
 }
 
 static const char *verdict_of(const struct cli_registry *registry)
 {
-    if (registry->groups == NULL) {
+    if (registry->groups == nullptr) {
         return "no answer";
     }
     return registry->differs ? "differs" : "agrees";
@@ -87,7 +87,7 @@ static void print_sources(const struct cli_cluster *cluster)
     for (enum regfast_source k = 0; k < (int)RF_MEMBER_SOURCES_COUNT; k++) {
         for (size_t i = 0; i < cluster->count; i++) {
             const struct source source = source_of(&cluster->registries[i], k);
-            if (source.state != NULL) {
+            if (source.state != nullptr) {
                 rf_table_add(&table, "%s", cluster->registries[i].id);
                 rf_table_add(&table, "%s", source.name);
                 rf_table_add(&table, "%s", source.state);
@@ -114,7 +114,7 @@ static int print_text(const struct cli_cluster *cluster)
         rf_table_add(&table, "%s", registry->id);
         rf_table_add(&table, "%s", registry->addr);
         rf_table_add(&table, "%s", regfast_member_state_name(registry->state));
-        if (registry->groups != NULL) {
+        if (registry->groups != nullptr) {
             rf_table_add(&table, "%" PRIu64, registry->groups->version);
             rf_table_add(&table, "%s", info_of(registry, "placement"));
             rf_table_add(&table, "%016" PRIx64, registry->groups->digest);
@@ -150,7 +150,7 @@ static json_t *json_registry(const struct cli_registry *registry)
                   regfast_member_state_name(registry->state), "verdict", verdict_of(registry));
     (void)json_object_set_new(object, "release",
                               rf_cli_json_name(info_of(registry, "program_version")));
-    if (registry->groups != NULL) {
+    if (registry->groups != nullptr) {
         (void)json_object_set_new(object, "version",
                                   json_integer((json_int_t)registry->groups->version));
         (void)json_object_set_new(object, "placement",
@@ -158,7 +158,7 @@ static json_t *json_registry(const struct cli_registry *registry)
         (void)json_object_set_new(object, "digest", rf_cli_json_digest(registry->groups->digest));
         for (enum regfast_source k = 0; k < (int)RF_MEMBER_SOURCES_COUNT; k++) {
             const struct source source = source_of(registry, k);
-            if (source.state != NULL) {
+            if (source.state != nullptr) {
                 (void)json_object_set_new(
                     object, source.name,
                     json_pack("{s:o, s:I, s:I}", "state", rf_cli_json_name(source.state), "version",
@@ -205,7 +205,7 @@ static int fail_check(const struct cli_cluster *cluster)
     }
     for (size_t i = 0; i < cluster->count; i++) {
         const struct cli_registry *registry = &cluster->registries[i];
-        if (registry->groups == NULL) {
+        if (registry->groups == nullptr) {
             return rf_cli_fail(
                 rf_is_refusal(registry->code) ? registry->code : REGFAST_EUNAVAILABLE,
                 "doctor: %zu of %zu registries do not answer: '%s': %s", cluster->unavailable_count,

@@ -56,7 +56,8 @@ void rf_cli_targets_add(struct cli_targets *targets, const char *group,
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = list->members[i];
         const struct cli_finding finding = finding_about(group, member->id);
-        if (!member->in_ring || (earlier != NULL && !rf_cli_findings_contain(earlier, &finding))) {
+        if (!member->in_ring ||
+            (earlier != nullptr && !rf_cli_findings_contain(earlier, &finding))) {
             continue;
         }
         if (targets->count == TARGETS_MAX) {
@@ -74,7 +75,7 @@ void rf_cli_targets_add(struct cli_targets *targets, const char *group,
 
 static int try_address(const struct rf_address *address, int timeout_ms)
 {
-    const int fd = rf_connect_start(address, NULL);
+    const int fd = rf_connect_start(address, nullptr);
     if (fd < 0) {
         return fd;
     }
@@ -128,13 +129,13 @@ static void *run_attempts(void *context)
             continue;
         }
         struct cli_target *target = &attempts->targets->items[index];
-        struct rf_error err = {0};
+        struct rf_error err = {};
         const int code = try_member(target->addr, attempts->timeout_ms, &err);
         target->was_tried = code != -EMFILE && code != -ENFILE;
         target->failure_code = code;
-        target->failure = code < 0 ? rf_strdup(err.text) : NULL;
+        target->failure = code < 0 ? rf_strdup(err.text) : nullptr;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The calling thread takes part, so the attempts are made even if no other can be started. */
@@ -153,7 +154,7 @@ static void run_in_parallel(struct attempts *attempts)
     }
     (void)run_attempts(attempts);
     for (size_t i = 0; i < count; i++) {
-        (void)pthread_join(threads[i], NULL); /* cannot fail for a joinable thread */
+        (void)pthread_join(threads[i], nullptr); /* cannot fail for a joinable thread */
     }
 }
 
@@ -200,7 +201,7 @@ static bool report(const struct cli_targets *targets, struct cli_findings *findi
         }
         if (!first->was_tried) {
             untried_count++;
-        } else if (first->failure != NULL) {
+        } else if (first->failure != nullptr) {
             report_unreachable(&targets->items[i], first, findings);
         }
     }
@@ -241,6 +242,6 @@ bool rf_cli_check_addresses(struct cli_targets *targets, uint64_t timeout_ms,
         free(targets->items[i].failure);
     }
     free(targets->items);
-    *targets = (struct cli_targets){0};
+    *targets = (struct cli_targets){};
     return has_tried_all;
 }

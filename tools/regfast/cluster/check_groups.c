@@ -48,13 +48,13 @@ struct scan {
 static struct regfast_member_list *fetch(struct scan *scan, const struct cli_registry *registry,
                                          const char *group)
 {
-    struct regfast_member_list *list = NULL;
-    if (scan->silent == NULL) {
+    struct regfast_member_list *list = nullptr;
+    if (scan->silent == nullptr) {
         const int code =
             regfast_members(registry->client, group, &list, scan->error, sizeof(scan->error));
         scan->changing_count += code == REGFAST_ERETRY;
         scan->silent =
-            code < 0 && code != REGFAST_ENOTFOUND && code != REGFAST_ERETRY ? registry : NULL;
+            code < 0 && code != REGFAST_ENOTFOUND && code != REGFAST_ERETRY ? registry : nullptr;
     }
     return list;
 }
@@ -72,15 +72,16 @@ static void report(const struct scan *scan, const char *group, struct cli_findin
     char command[CLI_TEXT_SIZE];
     finding.subject = group;
     finding.problem = rf_cli_text(problem, "Group '%s' %s.", group, finding.problem);
-    finding.command = finding.command != NULL ? finding.command
-                                              : rf_cli_text(command, "regfast members %s%s",
-                                                            dashes_for(group, ""), CLI_WORD(group));
+    finding.command =
+        finding.command != nullptr
+            ? finding.command
+            : rf_cli_text(command, "regfast members %s%s", dashes_for(group, ""), CLI_WORD(group));
     rf_cli_findings_add(scan->findings, finding);
 }
 
 static bool is_current(const struct cli_registry *registry)
 {
-    return registry->groups != NULL &&
+    return registry->groups != nullptr &&
            regfast_last_cluster_state(registry->client) == REGFAST_CLUSTER_CURRENT;
 }
 
@@ -95,11 +96,11 @@ static int compare_id(const void *id, const void *member)
 static bool has_in_ring(const struct regfast_member_list *list, const struct regfast_member *member)
 {
     const struct regfast_member *const *found =
-        list == NULL || list->count == 0
-            ? NULL
+        list == nullptr || list->count == 0
+            ? nullptr
             : bsearch(member->id, list->members, list->count, sizeof(void *), compare_id);
-    const struct regfast_member *other = found != NULL ? *found : NULL;
-    return other != NULL && other->in_ring && other->weight == member->weight &&
+    const struct regfast_member *other = found != nullptr ? *found : nullptr;
+    return other != nullptr && other->in_ring && other->weight == member->weight &&
            strcmp(other->addr, member->addr) == 0 &&
            strcmp(rf_cli_zone(other), rf_cli_zone(member)) == 0 &&
            rf_text_is_equal(other->hash_key, member->hash_key) &&
@@ -131,7 +132,7 @@ static void compare_group(void *context, const struct cli_registry *registry, co
     (void)majority_digest;
     struct scan *scan = context;
     if (!is_current(registry) || !is_current(scan->cluster->reference) ||
-        (scan->earlier != NULL &&
+        (scan->earlier != nullptr &&
          !rf_cli_findings_have(scan->earlier, CLI_CHECK_AGREEMENT, group)) ||
         scan->compared_count++ >= GROUPS_MAX) {
         return;
@@ -139,14 +140,14 @@ static void compare_group(void *context, const struct cli_registry *registry, co
     const size_t changing_count = scan->changing_count;
     struct regfast_member_list *lists[] = {fetch(scan, registry, group),
                                            fetch(scan, scan->cluster->reference, group)};
-    if (lists[0] != NULL && lists[1] != NULL &&
+    if (lists[0] != nullptr && lists[1] != nullptr &&
         strcmp(lists[0]->placement, lists[1]->placement) != 0) {
-        report_difference(scan, registry, group, NULL, "its placement");
+        report_difference(scan, registry, group, nullptr, "its placement");
     }
-    const bool are_read = scan->silent == NULL && scan->changing_count == changing_count;
+    const bool are_read = scan->silent == nullptr && scan->changing_count == changing_count;
     size_t count = 0;
     for (size_t side = 0; side < 2 && are_read; side++) {
-        for (size_t i = 0; lists[side] != NULL && i < lists[side]->count; i++) {
+        for (size_t i = 0; lists[side] != nullptr && i < lists[side]->count; i++) {
             const struct regfast_member *member = lists[side]->members[i];
             if (member->in_ring && !has_in_ring(lists[1 - side], member) &&
                 count++ < FINDINGS_PER_TOPIC_MAX) {
@@ -207,17 +208,18 @@ static void report_members(const struct scan *scan, const char *group,
         char problem[CLI_TEXT_SIZE];
         char command[CLI_TEXT_SIZE];
         if (matches(member)) {
-            finding.member = is_outage ? NULL : member->id;
+            finding.member = is_outage ? nullptr : member->id;
             finding.command =
                 member->reason != REGFAST_REASON_DRAINED ||
                         finding.check == CLI_CHECK_HANDOVER_SECRET
-                    ? NULL
+                    ? nullptr
                     : rf_cli_text(command, "regfast undrain %s%s %s", dashes_for(group, member->id),
                                   CLI_WORD(group), CLI_WORD(member->id));
-            finding.problem = rf_cli_text(problem, "%s: %zu of %zu, such as '%s' at %s (%s%s%s)",
-                                          what, count, total, member->id, member->addr,
-                                          rf_cli_reason(member), member->output != NULL ? ": " : "",
-                                          member->output != NULL ? member->output : "");
+            finding.problem =
+                rf_cli_text(problem, "%s: %zu of %zu, such as '%s' at %s (%s%s%s)", what, count,
+                            total, member->id, member->addr, rf_cli_reason(member),
+                            member->output != nullptr ? ": " : "",
+                            member->output != nullptr ? member->output : "");
             report(scan, group, finding);
             reported++;
         }
@@ -346,7 +348,7 @@ static bool is_loopback(const struct rf_host_port *address)
 static bool is_loopback_member(const struct regfast_member *member)
 {
     struct rf_host_port address;
-    return member->in_ring && rf_host_port_parse(member->addr, 0, &address, NULL) == 0 &&
+    return member->in_ring && rf_host_port_parse(member->addr, 0, &address, nullptr) == 0 &&
            is_loopback(&address);
 }
 
@@ -354,7 +356,7 @@ static bool is_loopback_member(const struct regfast_member *member)
 static bool is_second_host(struct rf_host_port *first, const char *addr)
 {
     struct rf_host_port address;
-    if (rf_host_port_parse(addr, 0, &address, NULL) < 0 || is_loopback(&address)) {
+    if (rf_host_port_parse(addr, 0, &address, nullptr) < 0 || is_loopback(&address)) {
         return false;
     }
     if (first->host[0] == '\0') {
@@ -366,7 +368,7 @@ static bool is_second_host(struct rf_host_port *first, const char *addr)
 static void check_loopback(const struct scan *scan, const char *group,
                            const struct regfast_member_list *list)
 {
-    struct rf_host_port first = {0};
+    struct rf_host_port first = {};
     bool has_several_hosts = false;
     for (size_t i = 0; i < scan->cluster->count; i++) {
         has_several_hosts |= is_second_host(&first, scan->cluster->registries[i].addr);
@@ -390,7 +392,7 @@ static void check_loopback(const struct scan *scan, const char *group,
 static bool has_invalid_host_timeout(const struct regfast_member *member)
 {
     const char *value = rf_cli_current_meta(member, RF_HOST_TIMEOUT_KEY);
-    return member->in_ring && value != NULL &&
+    return member->in_ring && value != nullptr &&
            rf_host_timeout_s(CLI_TEXT(RF_HOST_TIMEOUT_KEY "=%.32s\n", value)) == 0;
 }
 
@@ -461,10 +463,11 @@ static void check_ring(const struct scan *scan, const char *group, struct rf_pla
     /* Other placements have up to 160 points for each unit of weight. */
     const uint64_t points = weights * (rf_placement_is_by_id(spec.placement) ? 1 : 160);
     struct rf_weighted_ring ring;
-    if (points > RING_POINTS_MAX || rf_weighted_ring_init(spec, members, count, &ring, NULL) < 0) {
+    if (points > RING_POINTS_MAX ||
+        rf_weighted_ring_init(spec, members, count, &ring, nullptr) < 0) {
         return;
     }
-    const bool has_shares = rf_ring_add_shares(ring.ring, NULL) == 0;
+    const bool has_shares = rf_ring_add_shares(ring.ring, nullptr) == 0;
     for (size_t i = 0; has_shares && i < count; i++) {
         const double share = rf_cli_share(rf_weighted_ring_share(&ring, i));
         const double expected = (double)members[i].weight / (double)weights;
@@ -487,14 +490,14 @@ static void check_shares(const struct scan *scan, const char *group,
     size_t count = 0;
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = list->members[i];
-        const bool is_dedicated = member->weight == 1 && member->pins != NULL;
+        const bool is_dedicated = member->weight == 1 && member->pins != nullptr;
         if (member->in_ring && !is_dedicated) {
             members[count++] = (struct rf_weighted_member){member->id, member->hash_key,
-                                                           member->weight, NULL, NULL};
+                                                           member->weight, nullptr, nullptr};
         }
     }
     struct rf_placement_spec spec;
-    if (count > 1 && rf_placement_listed_parse(list->placement, &spec, NULL) == 0) {
+    if (count > 1 && rf_placement_listed_parse(list->placement, &spec, nullptr) == 0) {
         struct rf_weighted_member *sorted =
             memcpy(members + count, members, count * sizeof(*members));
         qsort(sorted, count, sizeof(*sorted), compare_weights);
@@ -597,7 +600,7 @@ static void check_zones(const struct scan *scan, const char *group,
 
 static void check_each_group(struct scan *scan)
 {
-    size_t counts[2] = {0}; /* of the groups without and with members out of the ring */
+    size_t counts[2] = {}; /* of the groups without and with members out of the ring */
     for (size_t i = 0; i < scan->source->groups->count; i++) {
         const struct regfast_group *group = scan->source->groups->groups[i];
         if (strcmp(group->name, CLI_REGISTRY_GROUP) == 0) {
@@ -609,10 +612,10 @@ static void check_each_group(struct scan *scan)
         }
         const size_t changing_count = scan->changing_count;
         struct regfast_member_list *list =
-            scan->earlier == NULL || was_reported(scan->earlier, group->name)
+            scan->earlier == nullptr || was_reported(scan->earlier, group->name)
                 ? fetch(scan, scan->source, group->name)
-                : NULL;
-        if (list != NULL) {
+                : nullptr;
+        if (list != nullptr) {
             check_members(scan, group->name, list);
             check_handover(scan, group->name, list);
             check_loopback(scan, group->name, list);
@@ -639,7 +642,7 @@ static void check_lost_groups(const struct scan *scan)
         const struct cli_registry *registry = &scan->cluster->registries[i];
         const char *group = rf_cli_info_text(registry, "first_lost_group");
         const uint64_t count = rf_cli_info_number(registry, "lost_groups");
-        if (group != NULL && is_current(registry)) {
+        if (group != nullptr && is_current(registry)) {
             report(
                 scan, group,
                 (struct cli_finding){
@@ -675,23 +678,24 @@ static void check_coverage(const struct scan *scan)
                                  .command =
                                      "regfast secure token cluster operator 'read:*' monitor"});
     }
-    const char *failure = scan->silent != NULL ? scan->error
+    const char *failure = scan->silent != nullptr ? scan->error
                           : scan->changing_count > 0
                               ? "a member list kept changing while it was read"
-                              : NULL;
-    if (failure != NULL || scan->skipped_count > 0) {
+                              : nullptr;
+    if (failure != nullptr || scan->skipped_count > 0) {
         rf_cli_findings_add(
             scan->findings,
-            (struct cli_finding){
-                .severity = failure != NULL ? CLI_WARNING : CLI_NOTICE,
-                .check = CLI_CHECK_COVERAGE,
-                .subject = "",
-                .problem = failure != NULL ? CLI_TEXT("Not all groups were checked: %s.", failure)
-                                           : CLI_TEXT("The members of %zu groups were not checked, "
-                                                      "because there are so many.",
-                                                      scan->skipped_count),
-                .advice = "This lists the state of all groups.",
-                .command = "regfast groups -all"});
+            (struct cli_finding){.severity = failure != nullptr ? CLI_WARNING : CLI_NOTICE,
+                                 .check = CLI_CHECK_COVERAGE,
+                                 .subject = "",
+                                 .problem =
+                                     failure != nullptr
+                                         ? CLI_TEXT("Not all groups were checked: %s.", failure)
+                                         : CLI_TEXT("The members of %zu groups were not checked, "
+                                                    "because there are so many.",
+                                                    scan->skipped_count),
+                                 .advice = "This lists the state of all groups.",
+                                 .command = "regfast groups -all"});
     }
 }
 
@@ -700,22 +704,22 @@ bool rf_cli_check_groups(const struct cli_cluster *cluster, const struct cli_fin
 {
     struct scan scan = {
         .cluster = cluster, .source = cluster->reference, .earlier = earlier, .findings = findings};
-    if (scan.source == NULL) {
+    if (scan.source == nullptr) {
         return false;
     }
     for (size_t i = 0; i < cluster->count && !is_current(scan.source); i++) {
         scan.source = is_current(&cluster->registries[i]) ? &cluster->registries[i] : scan.source;
     }
-    if (!rf_cli_findings_have(findings, CLI_CHECK_PLACEMENT, NULL)) { /* it explains them all */
+    if (!rf_cli_findings_have(findings, CLI_CHECK_PLACEMENT, nullptr)) { /* it explains them all */
         rf_cli_cluster_each_difference(cluster, compare_group, &scan);
     }
     check_each_group(&scan);
-    if (scan.silent == NULL) {
+    if (scan.silent == nullptr) {
         rf_cli_check_pins(cluster, scan.source, findings);
     }
     check_lost_groups(&scan);
     check_coverage(&scan);
     const bool has_tried_all =
         rf_cli_check_addresses(&scan.targets, cluster->options->timeout_ms, findings);
-    return has_tried_all && scan.silent == NULL && scan.changing_count == 0;
+    return has_tried_all && scan.silent == nullptr && scan.changing_count == 0;
 }

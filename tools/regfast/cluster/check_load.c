@@ -117,10 +117,10 @@ void rf_cli_check_load(const char *group, const struct regfast_member_list *list
             idle = (struct outlier){member, load / expected};
         }
     }
-    if (busy.member != NULL) {
+    if (busy.member != nullptr) {
         report_busy(group, busy, findings);
     }
-    if (idle.member != NULL) {
+    if (idle.member != nullptr) {
         report_idle(group, idle, findings);
     }
 }
@@ -162,10 +162,10 @@ void rf_cli_check_pins(const struct cli_cluster *cluster, const struct cli_regis
         return;
     }
     struct cli_api api;
-    struct rf_error err = {0};
-    json_t *list = NULL;
+    struct rf_error err = {};
+    json_t *list = nullptr;
     if (rf_cli_cluster_api(cluster, source->addr, &api, &err) < 0 ||
-        rf_cli_api_call(&api, "GET", "/v1/marks?kind=pin", NULL, &list, &err) < 0) {
+        rf_cli_api_call(&api, "GET", "/v1/marks?kind=pin", nullptr, &list, &err) < 0) {
         rf_cli_findings_add(
             findings,
             (struct cli_finding){.severity = CLI_NOTICE,
@@ -177,7 +177,7 @@ void rf_cli_check_pins(const struct cli_cluster *cluster, const struct cli_regis
         return;
     }
     const json_t *pins = json_object_get(list, "marks");
-    const json_t *last = NULL;
+    const json_t *last = nullptr;
     for (size_t i = 0, count = 0; i < json_array_size(pins) && count < PINS_REPORTED_MAX; i++) {
         const json_t *pin = json_array_get(pins, i);
         const char *state = rf_cli_field(pin, "state", "");

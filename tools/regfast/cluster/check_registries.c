@@ -65,7 +65,7 @@ static void report(const struct round *round, const struct cli_registry *registr
 static bool has_status(const struct cli_registry *registry)
 {
     const char *node = rf_cli_info_text(registry, "node");
-    return node != NULL && strcmp(node, registry->id) == 0;
+    return node != nullptr && strcmp(node, registry->id) == 0;
 }
 
 /* ---- registries without a status ---- */
@@ -94,21 +94,21 @@ static void check_refusal(const struct round *round, const struct cli_registry *
 static void check_client_port(const struct round *round, const struct cli_registry *registry,
                               const char *problem)
 {
-    if (strstr(registry->error, "connection lost") != NULL ||
-        strstr(registry->error, "cannot send") != NULL) {
+    if (strstr(registry->error, "connection lost") != nullptr ||
+        strstr(registry->error, "cannot send") != nullptr) {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_DESCRIPTORS, problem,
                "It runs, but closes new connections. If its log has connection_refused, it is at "
                "its connection limit: raise -max-connections and LimitNOFILE. Otherwise it has no "
                "TLS, or a proxy or another program has its address.",
                WARNINGS);
-    } else if (strstr(registry->error, "no reply in time") != NULL ||
-               strstr(registry->error, "no TLS handshake") != NULL) {
+    } else if (strstr(registry->error, "no reply in time") != nullptr ||
+               strstr(registry->error, "no TLS handshake") != nullptr) {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
                "Its port is open, and the others reach it by gossip. Possible causes: it is out of "
                "file descriptors (accept_paused in its log), it is overloaded, or the network "
                "loses packets.",
                WARNINGS);
-    } else if (strstr(registry->error, rf_strerror(-ECONNREFUSED)) != NULL) {
+    } else if (strstr(registry->error, rf_strerror(-ECONNREFUSED)) != nullptr) {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
                CLI_TEXT("It runs, since the others reach it by gossip, but probably does not "
                         "listen at %s. Compare its -addr with its -advertise.",
@@ -129,7 +129,7 @@ static void check_client_port(const struct round *round, const struct cli_regist
 static bool are_all_silent(const struct cli_cluster *cluster)
 {
     for (size_t i = 0; i < cluster->count; i++) {
-        if (cluster->registries[i].info != NULL || cluster->registries[i].groups != NULL) {
+        if (cluster->registries[i].info != nullptr || cluster->registries[i].groups != nullptr) {
             return false;
         }
     }
@@ -194,15 +194,15 @@ static void check_silent(const struct round *round, const struct cli_registry *r
 
 static void check_without_status(const struct round *round, const struct cli_registry *registry)
 {
-    if (registry->info != NULL) {
+    if (registry->info != nullptr) {
         const char *node = rf_cli_info_text(registry, "node");
         report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS,
                CLI_TEXT("advertises %s, but '%s' answers there", registry->addr,
-                        node != NULL ? node : ""),
+                        node != nullptr ? node : ""),
                "Set its -advertise to an address at which clients reach it, and restart it. If it "
                "no longer exists, use regfast force-leave.",
                RESTART);
-    } else if (registry->groups != NULL) {
+    } else if (registry->groups != nullptr) {
         rf_cli_findings_add(
             round->findings,
             (struct cli_finding){
@@ -225,7 +225,7 @@ static void check_without_status(const struct round *round, const struct cli_reg
 static const char *gossip_of(const struct cli_registry *registry)
 {
     const char *gossip = rf_cli_info_text(registry, "gossip");
-    return gossip != NULL ? gossip : "its gossip port";
+    return gossip != nullptr ? gossip : "its gossip port";
 }
 
 static bool lacks_majority(const struct cli_registry *registry)
@@ -301,7 +301,7 @@ static void check_network(const struct round *round, const struct cli_registry *
     if (rf_cli_info_number(registry, "publication_stalled") != 0 && !lacks_majority(registry)) {
         return; /* that explains its state */
     }
-    if (state != NULL && strcmp(state, "current") != 0) {
+    if (state != nullptr && strcmp(state, "current") != 0) {
         check_majority(round, registry, state);
         return;
     }
@@ -357,10 +357,10 @@ static void check_size(const struct round *round, const char *stopped_id)
         finding.command =
             rf_cli_text(command, "regfast cluster-size " CLI_ADMIN_OPTION " %zu", cluster->count);
         finding.host = cluster->registries[0].addr;
-    } else if (round->size == 2 || (round->size == 1 && stopped_id != NULL)) {
+    } else if (round->size == 2 || (round->size == 1 && stopped_id != nullptr)) {
         finding.problem = rf_cli_text(
             problem, "The cluster size is %" PRIu64 ", so no registry may fail.%s", round->size,
-            stopped_id != NULL ? CLI_TEXT(" Registry '%s' was stopped.", stopped_id) : "");
+            stopped_id != nullptr ? CLI_TEXT(" Registry '%s' was stopped.", stopped_id) : "");
         finding.advice = "Run three registries. On the host of each missing one:";
         finding.command = "systemctl start regfast";
     } else {
@@ -380,10 +380,10 @@ static void check_ignored(const struct round *round, const struct cli_registry *
     struct cli_finding finding = {
         .severity = CLI_WARNING, .subject = source, .command = WARNINGS, .host = registry->addr};
     char problem[CLI_TEXT_SIZE];
-    if (displaced != NULL) {
+    if (displaced != nullptr) {
         /* The example ends with the member's source. A source does not displace its own members. */
         const char *from = strrchr(displaced, ' ');
-        const bool has_lost = from != NULL && strcmp(from + 1, source) == 0;
+        const bool has_lost = from != nullptr && strcmp(from + 1, source) == 0;
         finding.check = CLI_CHECK_DISPLACED;
         finding.problem = rf_cli_text(
             problem,
@@ -394,7 +394,7 @@ static void check_ignored(const struct round *round, const struct cli_registry *
                          "not shared. Register the members there, or in another group.";
         rf_cli_findings_add(round->findings, finding);
     }
-    if (malformed != NULL) {
+    if (malformed != nullptr) {
         finding.check = CLI_CHECK_MALFORMED;
         finding.problem =
             rf_cli_text(problem, "Objects from %s are skipped: %" PRIu64 ", such as %s.", source,
@@ -410,11 +410,11 @@ static void check_sources(const struct round *round, const struct cli_registry *
         const char *source = regfast_source_name(i);
         const char *state = rf_cli_info_text(registry, CLI_TEXT("%s_state", source));
         const char *error = rf_cli_info_text(registry, CLI_TEXT("%s_error", source));
-        if (state != NULL && strcmp(state, "current") != 0) {
+        if (state != nullptr && strcmp(state, "current") != 0) {
             const uint64_t age_ms = rf_cli_info_number(registry, CLI_TEXT("%s_age_ms", source));
             report(round, registry, CLI_CRITICAL, CLI_CHECK_SOURCE,
                    CLI_TEXT("has had no contact with %s for %" PRIu64 " s: %s", source,
-                            age_ms / 1000, error != NULL ? error : "it does not answer"),
+                            age_ms / 1000, error != nullptr ? error : "it does not answer"),
                    strcmp(state, "stale") == 0
                        ? "It serves the last members, marked stale. Repair the server, the network "
                          "or the credentials; the registry needs no restart."
@@ -458,7 +458,7 @@ static void check_host_probes(const struct round *round, const struct cli_regist
                RESTART);
     }
     const char *names = rf_cli_info_text(registry, "first_unproven_hosts");
-    if (names != NULL) {
+    if (names != nullptr) {
         report(round, registry, CLI_WARNING, CLI_CHECK_UNPROVEN_HOSTS,
                CLI_TEXT("gets no answer from %" PRIu64 " of the %" PRIu64
                         " hosts that it probes: %s",
@@ -477,7 +477,7 @@ static void check_quotas(const struct round *round, const struct cli_registry *r
     enum { RECENT_S = 300 };
     const char *error = rf_cli_info_text(registry, "last_over_quota");
     const uint64_t age_s = rf_cli_info_number(registry, "over_quota_age_s");
-    if (error == NULL || age_s >= RECENT_S) {
+    if (error == nullptr || age_s >= RECENT_S) {
         return;
     }
     report(round, registry, CLI_WARNING, CLI_CHECK_QUOTA,
@@ -516,7 +516,7 @@ static void check_warm_up(const struct round *round)
 static void check_publication(const struct round *round, const struct cli_registry *registry)
 {
     const char *thread = rf_cli_info_text(registry, "hung_thread");
-    if (thread != NULL) {
+    if (thread != nullptr) {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_THREADS,
                CLI_TEXT("has a %s thread that hangs", thread), "Restart it, and report a bug.",
                RESTART);
@@ -556,7 +556,7 @@ static void check_descriptors(const struct round *round, const struct cli_regist
                    resources[i].advice,
                    CLI_TEXT("ss -Htn sport = %s | awk '{sub(/:[0-9]+$/, \"\", $5); print $5}' | "
                             "sort | uniq -c",
-                            CLI_WORD(port != NULL ? port : ":" CLI_PORT_DEFAULT_TEXT)));
+                            CLI_WORD(port != nullptr ? port : ":" CLI_PORT_DEFAULT_TEXT)));
             return;
         }
     }
@@ -680,7 +680,7 @@ static bool clocks_agree(const struct cli_registry *a, const struct cli_registry
 static void check_clocks(const struct round *round)
 {
     const struct cli_cluster *cluster = round->cluster;
-    const struct cli_registry *best = NULL;
+    const struct cli_registry *best = nullptr;
     size_t best_count = 0;
     for (size_t i = 0; i < cluster->count; i++) {
         const struct cli_registry *registry = &cluster->registries[i];
@@ -690,13 +690,13 @@ static void check_clocks(const struct round *round)
                      clocks_agree(registry, &cluster->registries[k]);
         }
         if (count > best_count ||
-            (best != NULL && count == best_count &&
+            (best != nullptr && count == best_count &&
              llabs(clock_offset_ms(registry)) < llabs(clock_offset_ms(best)))) {
             best = registry;
             best_count = count;
         }
     }
-    for (size_t i = 0; best != NULL && i < cluster->count; i++) {
+    for (size_t i = 0; best != nullptr && i < cluster->count; i++) {
         const struct cli_registry *registry = &cluster->registries[i];
         if (has_clock(registry) && !clocks_agree(registry, best)) {
             const double skew_s =
@@ -744,7 +744,7 @@ static void check_settings(const struct round *round)
             const struct cli_registry *registry = &round->cluster->registries[k];
             const char *value = rf_cli_info_text(registry, settings[i].entry);
             const size_t used = strlen(values);
-            if (value != NULL) {
+            if (value != nullptr) {
                 (void)snprintf(values + used, sizeof(values) - used, "%s%s on '%s'",
                                used > 0 ? ", " : "", value, registry->id);
             }

@@ -23,14 +23,14 @@ static const char *find_stopped(const struct doctor *doctor)
 {
     for (size_t i = 0; i < doctor->cluster.seeds_count; i++) {
         const struct regfast_member_list *list = doctor->cluster.seeds[i].list;
-        for (size_t k = 0; list != NULL && k < list->count; k++) {
+        for (size_t k = 0; list != nullptr && k < list->count; k++) {
             if (list->members[k]->state == REGFAST_MEMBER_LEFT &&
                 !rf_cli_cluster_has(&doctor->cluster, list->members[k]->id)) {
                 return list->members[k]->id;
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* While a listed registry is silent, a silent seed is probably that one under another name. */
@@ -39,7 +39,7 @@ static void check_seeds(const struct doctor *doctor, struct cli_findings *findin
     for (size_t i = 0; doctor->cluster.unavailable_count == 0 && i < doctor->cluster.seeds_count;
          i++) {
         const struct cli_seed *seed = &doctor->cluster.seeds[i];
-        if (seed->list == NULL) {
+        if (seed->list == nullptr) {
             rf_cli_findings_add(
                 findings,
                 (struct cli_finding){
@@ -68,8 +68,8 @@ static int run_round(struct doctor *doctor)
     if (cluster->options->agreement) {
         return CLI_OK;
     }
-    const struct cli_findings *earlier = doctor->has_baseline ? &doctor->findings : NULL;
-    struct cli_findings findings = {0};
+    const struct cli_findings *earlier = doctor->has_baseline ? &doctor->findings : nullptr;
+    struct cli_findings findings = {};
     check_seeds(doctor, &findings);
     rf_cli_check_registries(cluster, find_stopped(doctor), &findings);
     const bool is_complete = rf_cli_check_groups(cluster, earlier, &findings);
@@ -116,7 +116,7 @@ static int print(const struct doctor *doctor)
     if (rf_cli_findings_have_problem(findings)) {
         return CLI_FAILED;
     }
-    return rf_cli_findings_have(findings, CLI_CHECK_GRANTS, NULL) ? CLI_REFUSED : CLI_OK;
+    return rf_cli_findings_have(findings, CLI_CHECK_GRANTS, nullptr) ? CLI_REFUSED : CLI_OK;
 }
 
 int rf_cli_doctor(const struct cli_options *options)

@@ -30,11 +30,11 @@ static const struct {
 void rf_cli_findings_add(struct cli_findings *findings, struct cli_finding finding)
 {
     struct rf_host_port parsed;
-    if (finding.host != NULL &&
-        rf_host_port_parse(finding.host, CLI_PORT_DEFAULT, &parsed, NULL) == 0) {
+    if (finding.host != nullptr &&
+        rf_host_port_parse(finding.host, CLI_PORT_DEFAULT, &parsed, nullptr) == 0) {
         finding.host = parsed.host;
     }
-    finding.member = finding.member != NULL ? finding.member : "";
+    finding.member = finding.member != nullptr ? finding.member : "";
     const char **texts[] = {&finding.subject, &finding.member,  &finding.problem,
                             &finding.advice,  &finding.command, &finding.host};
     size_t size = 0;
@@ -68,7 +68,7 @@ static int compare(const void *left, const void *right)
 bool rf_cli_findings_contain(const struct cli_findings *findings, const struct cli_finding *wanted)
 {
     return findings->count > 0 &&
-           bsearch(wanted, findings->items, findings->count, sizeof(*wanted), compare) != NULL;
+           bsearch(wanted, findings->items, findings->count, sizeof(*wanted), compare) != nullptr;
 }
 
 void rf_cli_findings_settle(struct cli_findings *findings, const struct cli_findings *earlier)
@@ -76,7 +76,7 @@ void rf_cli_findings_settle(struct cli_findings *findings, const struct cli_find
     size_t kept_count = 0;
     for (size_t i = 0; i < findings->count; i++) {
         const struct cli_finding *item = &findings->items[i];
-        if (earlier == NULL || !checks[item->check].must_last ||
+        if (earlier == nullptr || !checks[item->check].must_last ||
             rf_cli_findings_contain(earlier, item)) {
             findings->items[kept_count++] = *item;
         } else {
@@ -112,7 +112,7 @@ bool rf_cli_findings_have(const struct cli_findings *findings, enum cli_check ch
     for (size_t i = 0; i < findings->count; i++) {
         const struct cli_finding *finding = &findings->items[i];
         if (finding->check == check &&
-            (subject == NULL || strcmp(finding->subject, subject) == 0)) {
+            (subject == nullptr || strcmp(finding->subject, subject) == 0)) {
             return true;
         }
     }
@@ -125,7 +125,7 @@ void rf_cli_findings_clear(struct cli_findings *findings)
         free(findings->items[i].texts);
     }
     free(findings->items);
-    *findings = (struct cli_findings){0};
+    *findings = (struct cli_findings){};
 }
 
 /* ---- printing ---- */
@@ -140,10 +140,11 @@ static bool is_repetition(const struct cli_findings *findings, size_t index)
 static void print_line(const char *label, const char *text)
 {
     const struct rf_terminal terminal = rf_terminal(stdout);
-    char *escaped =
-        terminal.is_tty && terminal.columns > (size_t)3 * INDENT ? rf_text_escape(text, "") : NULL;
-    rf_cli_print("%-*s%s", INDENT, label, escaped != NULL ? "" : text);
-    if (escaped != NULL) {
+    char *escaped = terminal.is_tty && terminal.columns > (size_t)3 * INDENT
+                        ? rf_text_escape(text, "")
+                        : nullptr;
+    rf_cli_print("%-*s%s", INDENT, label, escaped != nullptr ? "" : text);
+    if (escaped != nullptr) {
         rf_table_print_prose(escaped, terminal.columns - INDENT, INDENT, stdout);
     }
     (void)putchar('\n');
@@ -154,9 +155,9 @@ static void print_finding(const struct cli_finding *finding)
 {
     print_line(severity_names[finding->severity], finding->problem);
     print_line("", finding->advice);
-    rf_cli_print("%*s%s%s %s\n", INDENT, "", finding->host != NULL ? finding->host : "",
-                 finding->host != NULL ? "#" : "$", finding->command);
-    if (checks[finding->check].runbook != NULL) {
+    rf_cli_print("%*s%s%s %s\n", INDENT, "", finding->host != nullptr ? finding->host : "",
+                 finding->host != nullptr ? "#" : "$", finding->command);
+    if (checks[finding->check].runbook != nullptr) {
         rf_cli_print("%*sRunbook: %s\n", INDENT, "", checks[finding->check].runbook);
     }
     (void)putchar('\n');
@@ -164,7 +165,7 @@ static void print_finding(const struct cli_finding *finding)
 
 static bool has_answered(const struct cli_registry *registry)
 {
-    return registry->groups != NULL || registry->info != NULL;
+    return registry->groups != nullptr || registry->info != nullptr;
 }
 
 /* The tolerance of the best connected registry, or -1 if no registry has sent its status. */
@@ -174,15 +175,15 @@ static int failure_tolerance(const struct cli_cluster *cluster)
     for (size_t i = 0; i < cluster->count; i++) {
         const struct cli_registry *registry = &cluster->registries[i];
         const int own = (int)rf_cli_info_number(registry, "failure_tolerance");
-        tolerance = registry->info != NULL && own > tolerance ? own : tolerance;
+        tolerance = registry->info != nullptr && own > tolerance ? own : tolerance;
     }
     return tolerance;
 }
 
 void rf_cli_findings_print(const struct cli_findings *findings, const struct cli_cluster *cluster)
 {
-    size_t by_check[sizeof(checks) / sizeof(checks[0])] = {0};
-    size_t by_severity[CLI_NOTICE + 1] = {0};
+    size_t by_check[sizeof(checks) / sizeof(checks[0])] = {};
+    size_t by_severity[CLI_NOTICE + 1] = {};
     size_t omitted_count = 0;
     for (size_t i = 0; i < findings->count; i++) {
         const struct cli_finding *finding = &findings->items[i];
@@ -220,7 +221,7 @@ static json_t *json_finding(const struct cli_finding *finding)
         "check", checks[finding->check].name, "subject", rf_cli_json_name(finding->subject),
         "problem", rf_cli_json_name(finding->problem), "advice", rf_cli_json_name(finding->advice),
         "command", rf_cli_json_name(finding->command), "host",
-        finding->host != NULL ? rf_cli_json_name(finding->host) : json_null(), "runbook",
+        finding->host != nullptr ? rf_cli_json_name(finding->host) : json_null(), "runbook",
         checks[finding->check].runbook);
     if (finding->check == CLI_CHECK_UNREACHABLE) {
         (void)json_object_set_new(object, "member", rf_cli_json_name(finding->member));

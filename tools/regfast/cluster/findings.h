@@ -42,9 +42,9 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(MEMORY, "memory", "RegfastMemoryShortage", false)                  \
     X(RING_MEMORY, "ring_memory", "RegfastRingsEvicted", false)          \
     X(CLOCK, "clock", "RegfastClockSkew", false)                         \
-    X(HOST_PROBES, "host_probes", NULL, false)                           \
-    X(UNPROVEN_HOSTS, "unproven_hosts", NULL, true)                      \
-    X(HOST_TIMEOUT, "host_timeout", NULL, true)                          \
+    X(HOST_PROBES, "host_probes", nullptr, false)                        \
+    X(UNPROVEN_HOSTS, "unproven_hosts", nullptr, true)                   \
+    X(HOST_TIMEOUT, "host_timeout", nullptr, true)                       \
     X(QUOTA, "quota", "RegfastMembersRefused", false)                    \
     X(DISPLACED, "displaced_members", "RegfastMembersRefused", false)    \
     X(MALFORMED, "malformed_objects", "RegfastMembersRefused", false)    \
@@ -52,23 +52,23 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(KEYS_LOST, "keys_lost", "RegfastKeysLost", true)                   \
     X(CANNOT_RECEIVE, "cannot_receive", "RegfastMemberCannotJoin", true) \
     X(STUCK_MOVE, "stuck_move", "RegfastMoveStuck", true)                \
-    X(UNREACHABLE, "unreachable_member", NULL, true)                     \
+    X(UNREACHABLE, "unreachable_member", nullptr, true)                  \
     X(FAILED, "failed_members", "RegfastMembersFailed", true)            \
     X(UNHEALTHY, "unhealthy_members", "RegfastMembersUnhealthy", true)   \
     X(DRAINED, "drained_members", "RegfastDrainForgotten", true)         \
-    X(LOOPBACK, "loopback_members", NULL, true)                          \
-    X(HANDOVER_SECRET, "handover_secret", NULL, true)                    \
-    X(PADDED_NAME, "padded_name", NULL, true)                            \
+    X(LOOPBACK, "loopback_members", nullptr, true)                       \
+    X(HANDOVER_SECRET, "handover_secret", nullptr, true)                 \
+    X(PADDED_NAME, "padded_name", nullptr, true)                         \
     X(SHARES, "shares", "RegfastSharesUneven", true)                     \
-    X(LOAD, "load", NULL, true)                                          \
-    X(PINS, "pins", NULL, true)                                          \
-    X(ZONES, "zones", NULL, true)                                        \
+    X(LOAD, "load", nullptr, true)                                       \
+    X(PINS, "pins", nullptr, true)                                       \
+    X(ZONES, "zones", nullptr, true)                                     \
     X(EMPTY, "empty_group", "RegfastRequestsFailing", true)              \
     X(VERSIONS, "versions", "RegfastVersionsDiffer", false)              \
-    X(WARM_UP, "warm_up", NULL, false)                                   \
-    X(NAMES, "certificate_names", NULL, false)                           \
-    X(GRANTS, "grants", NULL, false)                                     \
-    X(COVERAGE, "coverage", NULL, false)
+    X(WARM_UP, "warm_up", nullptr, false)                                \
+    X(NAMES, "certificate_names", nullptr, false)                        \
+    X(GRANTS, "grants", nullptr, false)                                  \
+    X(COVERAGE, "coverage", nullptr, false)
 
 #define CLI_CHECK_CONSTANT(constant, name, runbook, must_last) CLI_CHECK_##constant,
 enum cli_check { CLI_CHECKS(CLI_CHECK_CONSTANT) };

@@ -33,15 +33,15 @@ static void *fetch(void *context)
 {
     struct source *source = context;
     source->err.code =
-        rf_cli_api_call(&source->api, "GET", source->path, NULL, &source->list, &source->err);
-    return NULL;
+        rf_cli_api_call(&source->api, "GET", source->path, nullptr, &source->list, &source->err);
+    return nullptr;
 }
 
 /* A registry that was reached at several addresses counts once. */
 static void merge(struct merged *merged, const json_t *list)
 {
     const char *id = rf_cli_field(list, "registry", "");
-    if (json_object_get(merged->registries, id) != NULL) {
+    if (json_object_get(merged->registries, id) != nullptr) {
         return;
     }
     (void)json_object_set(merged->registries, id, json_true());
@@ -52,8 +52,8 @@ static void merge(struct merged *merged, const json_t *list)
         const char *hash = rf_cli_field(key, "hash", "");
         json_t *known = json_object_get(merged->keys, hash);
         const double rate = real_of(known, "rate") + real_of(key, "share") * real_of(list, "rate");
-        (void)json_object_set_new(known != NULL ? known : key, "rate", json_real(rate));
-        if (known == NULL) {
+        (void)json_object_set_new(known != nullptr ? known : key, "rate", json_real(rate));
+        if (known == nullptr) {
             (void)json_object_set(merged->keys, hash, key);
         }
     }
@@ -90,13 +90,13 @@ static int print_keys(const struct cli_options *options, const struct merged *me
                                            (int)count, "rate", merged->rate, "keys", keys));
     }
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
-    table.columns_count -= options->admin == NULL;
+    table.columns_count -= options->admin == nullptr;
     for (size_t i = 0; i < json_array_size(keys); i++) {
         const json_t *key = json_array_get(keys, i);
         rf_table_add(&table, "%s", rf_cli_field(key, "hash", "-"));
         rf_table_add(&table, "%.1f %%", 100 * real_of(key, "share"));
         rf_table_add(&table, "%s", rf_cli_field(key, "owner", "-"));
-        if (options->admin != NULL) {
+        if (options->admin != nullptr) {
             rf_table_add(&table, "%s", rf_cli_field(key, "key", "-"));
         }
     }
@@ -119,16 +119,16 @@ static size_t list_sources(const struct cli_cluster *cluster, const char *path,
 {
     const struct cli_options *options = cluster->options;
     size_t count = 0;
-    if (options->admin != NULL) {
+    if (options->admin != nullptr) {
         ret_sources[count++] = (struct source){{options, .name = "the admin socket"}, .path = path};
     }
     for (size_t i = 0; i < cluster->count + cluster->seeds_count; i++) {
         const struct cli_seed *seed =
-            i < cluster->count ? NULL : &cluster->seeds[i - cluster->count];
-        const char *addr = seed != NULL ? seed->addr : cluster->registries[i].addr;
+            i < cluster->count ? nullptr : &cluster->seeds[i - cluster->count];
+        const char *addr = seed != nullptr ? seed->addr : cluster->registries[i].addr;
         struct cli_api api;
-        if ((seed == NULL || seed->list != NULL) &&
-            rf_cli_cluster_api(cluster, addr, &api, NULL) == 0) {
+        if ((seed == nullptr || seed->list != nullptr) &&
+            rf_cli_cluster_api(cluster, addr, &api, nullptr) == 0) {
             ret_sources[count++] = (struct source){.api = api, .path = path};
         }
     }
@@ -148,7 +148,7 @@ int rf_cli_hot(const struct cli_options *options)
     (void)snprintf(path, sizeof(path), "/v1/groups/%s/hot", group);
     cluster.options = options;
     const int status = rf_cli_cluster_discover(&cluster);
-    if (status != CLI_OK && options->admin == NULL) {
+    if (status != CLI_OK && options->admin == nullptr) {
         return status;
     }
     sources = rf_alloc((1 + cluster.count + cluster.seeds_count) * sizeof(sources[0]));
@@ -158,7 +158,7 @@ int rf_cli_hot(const struct cli_options *options)
     merged = (struct merged){.registries = json_object(), .keys = json_object()};
     const struct rf_error *failure = &sources[0].err; /* any answer says more than silence */
     for (size_t i = 0; i < count; i++) {
-        if (sources[i].list != NULL) {
+        if (sources[i].list != nullptr) {
             merge(&merged, sources[i].list);
         } else if (failure->code == REGFAST_EUNAVAILABLE) {
             failure = &sources[i].err;
@@ -168,7 +168,7 @@ int rf_cli_hot(const struct cli_options *options)
         return rf_cli_fail(failure->code, "%s", failure->text);
     }
     for (size_t i = 0; i < count; i++) {
-        if (sources[i].list == NULL) {
+        if (sources[i].list == nullptr) {
             (void)rf_cli_fail(0, "warning: no list from %s: %s", sources[i].api.name,
                               sources[i].err.text);
         }

@@ -22,7 +22,7 @@ static int open_registry(const struct cli_options *options, const char *addr,
 {
     struct regfast_options client_options = options->connection;
     client_options.call_timeout_ms = (uint32_t)options->timeout_ms;
-    *ret_client = NULL;
+    *ret_client = nullptr;
     client_options.no_discovery = 1;
     return regfast_open(addr, &client_options, ret_client, error, REGFAST_ERROR_SIZE);
 }
@@ -39,19 +39,19 @@ bool rf_cli_cluster_has(const struct cli_cluster *cluster, const char *id)
 
 const char *rf_cli_trusted_host(const struct cli_cluster *cluster, const char *addr)
 {
-    struct rf_host_port address = {0};
-    const char *first = NULL;
-    const bool is_valid = rf_host_port_parse(addr, CLI_PORT_DEFAULT, &address, NULL) == 0;
+    struct rf_host_port address = {};
+    const char *first = nullptr;
+    const bool is_valid = rf_host_port_parse(addr, CLI_PORT_DEFAULT, &address, nullptr) == 0;
     for (size_t i = 0; i < cluster->seeds_count; i++) {
         const struct cli_seed *seed = &cluster->seeds[i];
         if (is_valid && strcmp(seed->address.host, address.host) == 0) {
             return seed->trusted_host;
         }
-        if (first == NULL && seed->list != NULL) {
+        if (first == nullptr && seed->list != nullptr) {
             first = seed->trusted_host;
         }
     }
-    return first != NULL ? first : cluster->seeds[0].trusted_host;
+    return first != nullptr ? first : cluster->seeds[0].trusted_host;
 }
 
 int rf_cli_cluster_api(const struct cli_cluster *cluster, const char *addr, struct cli_api *ret_api,
@@ -77,7 +77,7 @@ static void connect_as(struct cli_registry *registry, const char *trusted_host)
     registry->trusted_host = trusted_host;
     registry->code = open_registry(registry->cluster->options, registry->addr, &registry->client,
                                    registry->error);
-    if (registry->client != NULL) {
+    if (registry->client != nullptr) {
         registry->client->registries.entries[0].trusted_host = trusted_host;
     }
 }
@@ -101,7 +101,7 @@ static void read_seeds(struct cli_cluster *cluster)
     struct rf_entries entries = rf_entries(cluster->options->server);
     const char *entry;
     size_t size;
-    while (rf_entries_next(&entries, &entry, &size, NULL) == 1) {
+    while (rf_entries_next(&entries, &entry, &size, nullptr) == 1) {
         RF_MUST_GROW(cluster->seeds, cluster->seeds_count, cluster->seeds_capacity);
         struct cli_seed *seed = &cluster->seeds[cluster->seeds_count++];
         *seed = (struct cli_seed){.options = cluster->options};
@@ -112,11 +112,11 @@ static void read_seeds(struct cli_cluster *cluster)
 /* A registry that has not joined lists nothing, but its status tells why. */
 static void identify_unjoined(struct cli_seed *seed, struct regfast_client *client)
 {
-    struct cli_registry status = {0};
-    if (seed->code == REGFAST_EUNAVAILABLE && strstr(seed->error, "has not joined") != NULL &&
-        !seed->options->agreement && regfast_info(client, &status.info, NULL, 0) == 0) {
+    struct cli_registry status = {};
+    if (seed->code == REGFAST_EUNAVAILABLE && strstr(seed->error, "has not joined") != nullptr &&
+        !seed->options->agreement && regfast_info(client, &status.info, nullptr, 0) == 0) {
         const char *id = rf_cli_info_text(&status, "node");
-        (void)snprintf(seed->unjoined_id, sizeof(seed->unjoined_id), "%s", id != NULL ? id : "");
+        (void)snprintf(seed->unjoined_id, sizeof(seed->unjoined_id), "%s", id != nullptr ? id : "");
         regfast_info_list_free(status.info);
     }
 }
@@ -135,7 +135,7 @@ static void *ask_seed(void *context)
         identify_unjoined(seed, client);
         regfast_close(client);
     }
-    return NULL;
+    return nullptr;
 }
 
 int rf_cli_cluster_discover(struct cli_cluster *cluster)
@@ -143,22 +143,23 @@ int rf_cli_cluster_discover(struct cli_cluster *cluster)
     rf_cli_cluster_clear(cluster);
     read_seeds(cluster);
     rf_thread_each(ask_seed, cluster->seeds, cluster->seeds_count, sizeof(cluster->seeds[0]));
-    const struct cli_seed *failed = NULL; /* a refusal says more than silence */
+    const struct cli_seed *failed = nullptr; /* a refusal says more than silence */
     for (size_t i = 0; i < cluster->seeds_count; i++) {
         const struct cli_seed *seed = &cluster->seeds[i];
-        if (seed->list != NULL) {
+        if (seed->list != nullptr) {
             for (size_t k = 0; k < seed->list->count; k++) {
                 const struct regfast_member *member = seed->list->members[k];
                 add(cluster, member->id, member->addr, member->state, seed->addr);
             }
         } else if (seed->unjoined_id[0] != '\0') {
             add(cluster, seed->unjoined_id, seed->addr, REGFAST_MEMBER_ALIVE, seed->addr);
-        } else if (failed == NULL || (rf_is_refusal(seed->code) && !rf_is_refusal(failed->code))) {
+        } else if (failed == nullptr ||
+                   (rf_is_refusal(seed->code) && !rf_is_refusal(failed->code))) {
             failed = seed;
         }
     }
-    return cluster->count == 0 && failed != NULL
-               ? rf_cli_fail_call(cluster->options, NULL, failed->code, failed->error)
+    return cluster->count == 0 && failed != nullptr
+               ? rf_cli_fail_call(cluster->options, nullptr, failed->code, failed->error)
                : CLI_OK;
 }
 
@@ -181,24 +182,24 @@ void rf_cli_cluster_clear(struct cli_cluster *cluster)
 
 static const struct regfast_info *find_entry(const struct cli_registry *registry, const char *name)
 {
-    for (size_t i = 0; registry->info != NULL && i < registry->info->count; i++) {
+    for (size_t i = 0; registry->info != nullptr && i < registry->info->count; i++) {
         if (strcmp(registry->info->entries[i]->name, name) == 0) {
             return registry->info->entries[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *rf_cli_info_text(const struct cli_registry *registry, const char *name)
 {
     const struct regfast_info *entry = find_entry(registry, name);
-    return entry != NULL ? entry->text : NULL;
+    return entry != nullptr ? entry->text : nullptr;
 }
 
 uint64_t rf_cli_info_number(const struct cli_registry *registry, const char *name)
 {
     const struct regfast_info *entry = find_entry(registry, name);
-    return entry != NULL ? entry->number : 0;
+    return entry != nullptr ? entry->number : 0;
 }
 
 uint64_t rf_cli_host_probe_port(const struct cli_cluster *cluster)
@@ -213,13 +214,13 @@ uint64_t rf_cli_host_probe_port(const struct cli_cluster *cluster)
 bool rf_cli_cluster_find_pair(const struct cli_cluster *cluster, const char *name,
                               const struct cli_registry *ret_pair[2])
 {
-    const char *first = NULL;
+    const char *first = nullptr;
     for (size_t i = 0; i < cluster->count; i++) {
         const char *text = rf_cli_info_text(&cluster->registries[i], name);
-        if (text != NULL && first == NULL) {
+        if (text != nullptr && first == nullptr) {
             first = text;
             ret_pair[0] = &cluster->registries[i];
-        } else if (text != NULL && strcmp(first, text) != 0) {
+        } else if (text != nullptr && strcmp(first, text) != 0) {
             ret_pair[1] = &cluster->registries[i];
             return true;
         }
@@ -232,13 +233,14 @@ bool rf_cli_cluster_find_pair(const struct cli_cluster *cluster, const char *nam
 static bool is_uncertified(const struct cli_registry *registry)
 {
     const struct rf_tls_client *tls = registry->client->link.tls;
-    for (size_t i = 0; tls != NULL && i < registry->cluster->seeds_count; i++) {
+    for (size_t i = 0; tls != nullptr && i < registry->cluster->seeds_count; i++) {
         const char *host = registry->cluster->seeds[i].address.host;
         if (!rf_host_is_ip(host) && rf_tls_client_has_name(tls, host)) {
             return false;
         }
     }
-    return tls != NULL && !rf_tls_client_has_name(tls, registry->client->registry->host_port.host);
+    return tls != nullptr &&
+           !rf_tls_client_has_name(tls, registry->client->registry->host_port.host);
 }
 
 /* INFO comes first, because a registry that is not synchronized answers nothing else. */
@@ -250,7 +252,7 @@ static void ask(struct cli_registry *registry)
     registry->answered_ms = rf_clock_wall_ns() / RF_MS;
     registry->is_uncertified = registry->code == 0 && is_uncertified(registry);
     registry->has_wrong_name =
-        registry->code == REGFAST_ETLS && strstr(registry->error, RF_TLS_WRONG_NAME) != NULL;
+        registry->code == REGFAST_ETLS && strstr(registry->error, RF_TLS_WRONG_NAME) != nullptr;
     if (registry->code == 0 || registry->code == REGFAST_EDENIED ||
         registry->code == REGFAST_EUNAUTHENTICATED) { /* digests need no grant */
         registry->code = regfast_groups(registry->client, &registry->groups, registry->error,
@@ -263,23 +265,23 @@ static void *query(void *context)
 {
     struct cli_registry *registry = context;
     const struct cli_cluster *cluster = registry->cluster;
-    if (registry->client == NULL) {
-        return NULL;
+    if (registry->client == nullptr) {
+        return nullptr;
     }
     ask(registry);
     const size_t count = registry->client->credentials.accepts_host ? cluster->seeds_count : 0;
     const char *tried = registry->trusted_host;
-    for (size_t i = 0; i < count && registry->has_wrong_name && registry->client != NULL; i++) {
+    for (size_t i = 0; i < count && registry->has_wrong_name && registry->client != nullptr; i++) {
         const char *host = cluster->seeds[i].trusted_host;
         if (host[0] == '\0' || host == tried) {
             continue;
         }
         connect_as(registry, host);
-        if (registry->client != NULL) {
+        if (registry->client != nullptr) {
             ask(registry);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A list that has changed while it was read has the digest 0. */
@@ -305,7 +307,7 @@ static size_t count_equal(const struct cli_cluster *cluster, const struct regfas
     size_t count = 0;
     for (size_t i = 0; i < cluster->count; i++) {
         const struct regfast_group_list *groups = cluster->registries[i].groups;
-        count += groups != NULL && are_equal(groups, list) ? 1 : 0;
+        count += groups != nullptr && are_equal(groups, list) ? 1 : 0;
     }
     return count;
 }
@@ -313,12 +315,12 @@ static size_t count_equal(const struct cli_cluster *cluster, const struct regfas
 static void compare(struct cli_cluster *cluster)
 {
     size_t most = 0;
-    cluster->reference = NULL;
+    cluster->reference = nullptr;
     cluster->differ_count = 0;
     cluster->unavailable_count = 0;
     for (size_t i = 0; i < cluster->count; i++) {
         const struct cli_registry *registry = &cluster->registries[i];
-        if (registry->groups == NULL) {
+        if (registry->groups == nullptr) {
             cluster->unavailable_count++;
             continue;
         }
@@ -330,7 +332,7 @@ static void compare(struct cli_cluster *cluster)
     }
     for (size_t i = 0; i < cluster->count; i++) {
         struct cli_registry *registry = &cluster->registries[i];
-        registry->differs = registry->groups != NULL && cluster->reference != NULL &&
+        registry->differs = registry->groups != nullptr && cluster->reference != nullptr &&
                             !are_equal(registry->groups, cluster->reference->groups);
         cluster->differ_count += registry->differs ? 1 : 0;
     }
@@ -353,14 +355,14 @@ static const struct regfast_group *find_group(const struct cli_registry *registr
     const struct regfast_group_list *list = registry->groups; /* sorted by name */
     const struct regfast_group *const *found =
         bsearch(name, list->groups, list->count, sizeof(void *), compare_name);
-    return found != NULL ? *found : NULL;
+    return found != nullptr ? *found : nullptr;
 }
 
 /* 0 for an unknown group, which answers like a group with an empty ring. */
 static uint64_t digest_of(const struct cli_registry *registry, const char *name)
 {
     const struct regfast_group *group = find_group(registry, name);
-    return group != NULL ? group->digest : 0;
+    return group != nullptr ? group->digest : 0;
 }
 
 void rf_cli_cluster_each_difference(const struct cli_cluster *cluster, cli_on_difference *visit,
@@ -370,10 +372,10 @@ void rf_cli_cluster_each_difference(const struct cli_cluster *cluster, cli_on_di
     if (cluster->differ_count == 0) {
         return;
     }
-    RF_ASSERT(most != NULL && most->groups != NULL);
+    RF_ASSERT(most != nullptr && most->groups != nullptr);
     for (size_t i = 0; i < cluster->count; i++) {
         const struct cli_registry *registry = &cluster->registries[i];
-        RF_ASSERT(!registry->differs || registry->groups != NULL);
+        RF_ASSERT(!registry->differs || registry->groups != nullptr);
         for (size_t at = 0; registry->differs && at < registry->groups->count; at++) {
             const struct regfast_group *group = registry->groups->groups[at];
             uint64_t digest = digest_of(most, group->name);
@@ -383,7 +385,7 @@ void rf_cli_cluster_each_difference(const struct cli_cluster *cluster, cli_on_di
         }
         for (size_t at = 0; registry->differs && at < most->groups->count; at++) {
             const struct regfast_group *group = most->groups->groups[at];
-            if (group->digest != 0 && find_group(registry, group->name) == NULL) {
+            if (group->digest != 0 && find_group(registry, group->name) == nullptr) {
                 visit(context, registry, group->name, 0, group->digest);
             }
         }

@@ -41,10 +41,10 @@ static char *pins_of(const json_t *member)
 {
     const json_t *list = json_object_get(member, "pins");
     const size_t count = json_array_size(list);
-    char *pins = count > 0 ? rf_alloc(count * RF_PIN_DIGITS + 1) : NULL;
+    char *pins = count > 0 ? rf_alloc(count * RF_PIN_DIGITS + 1) : nullptr;
     for (size_t i = 0; i < count; i++) {
         const char *position = json_string_value(json_array_get(list, i));
-        (void)rf_pins_set_last(pins, i, position != NULL ? strtoull(position, NULL, 16) : 0);
+        (void)rf_pins_set_last(pins, i, position != nullptr ? strtoull(position, nullptr, 16) : 0);
     }
     return pins;
 }
@@ -64,22 +64,22 @@ static bool has_digest(const struct search *search, const struct past *past, con
                        rf_cli_field(json_object_get(member, "meta"), RF_ZONE_KEY, ""));
         char *pins = pins_of(member);
         const struct rf_member value = {.disabled_points =
-                                            rf_cli_field(member, "disabled_points", NULL),
+                                            rf_cli_field(member, "disabled_points", nullptr),
                                         .pins = pins,
                                         .group = search->group,
                                         .meta = meta,
                                         .id = id,
                                         .addr = rf_cli_field(member, "addr", ""),
-                                        .hash_key = rf_cli_field(member, "hash_key", NULL),
+                                        .hash_key = rf_cli_field(member, "hash_key", nullptr),
                                         .weight = (uint32_t)rf_cli_number(member, "weight")};
-        const bool is_valid = !is_in_ring(member) || rf_member_check(&value, NULL) == 0;
+        const bool is_valid = !is_in_ring(member) || rf_member_check(&value, nullptr) == 0;
         sum += is_valid && is_in_ring(member) ? rf_digest_member(&value) : 0;
         free(pins);
         if (!is_valid) {
             return false;
         }
     }
-    return rf_digest_group(placement, sum) == strtoull(digest, NULL, 16);
+    return rf_digest_group(placement, sum) == strtoull(digest, nullptr, 16);
 }
 
 /* `group` is NULL if there is none now. Returns whether the result is the recorded ring. */
@@ -95,17 +95,17 @@ static bool undo(const struct search *search, const json_t *group, const json_t 
     const char *placement = rf_cli_field(group, "placement", "v2");
     for (size_t i = 0; i < json_array_size(changes); i++) {
         const json_t *change = json_array_get(changes, i);
-        const char *id = rf_cli_field(change, "id", NULL);
+        const char *id = rf_cli_field(change, "id", nullptr);
         if (strcmp(rf_cli_field(change, "time", ""), search->time) <= 0) {
             break;
         }
-        if (id != NULL) { /* null is not in the ring; a failure shows in the digest */
+        if (id != nullptr) { /* null is not in the ring; a failure shows in the digest */
             (void)json_object_set(past->members, id, json_object_get(change, "before"));
         }
         digest = rf_cli_field(change, "previous_digest", "");
         placement = rf_cli_field(change, "previous_placement", "v2");
     }
-    return rf_placement_listed_parse(placement, &past->spec, NULL) == 0 &&
+    return rf_placement_listed_parse(placement, &past->spec, nullptr) == 0 &&
            has_digest(search, past, placement, digest);
 }
 
@@ -152,13 +152,13 @@ static int ask(const struct cli_api *api, void *context, struct rf_error *err)
 {
     struct search *search = context;
     char path[CLI_PATH_SIZE];
-    json_t *group = NULL;
-    json_t *history = NULL;
+    json_t *group = nullptr;
+    json_t *history = nullptr;
     (void)snprintf(path, sizeof(path), "/v1/groups/%s", search->escaped);
-    int code = rf_cli_api_call(api, "GET", path, NULL, &group, err);
+    int code = rf_cli_api_call(api, "GET", path, nullptr, &group, err);
     if (code > 0 || code == REGFAST_ENOTFOUND) {
         (void)snprintf(path, sizeof(path), "/v1/groups/%s/history?limit=1000", search->escaped);
-        code = rf_cli_api_call(api, "GET", path, NULL, &history, err);
+        code = rf_cli_api_call(api, "GET", path, nullptr, &history, err);
     }
     code = code > 0 ? go_back(api, search, group, history, err) : code;
     json_decref(group);
@@ -187,17 +187,17 @@ static int find_owner(const struct past *past, const char *key, const char **ret
     {
         if (is_in_ring(member)) {
             members[count++] = (struct rf_weighted_member){
-                id, rf_cli_field(member, "hash_key", NULL),
+                id, rf_cli_field(member, "hash_key", nullptr),
                 (uint32_t)rf_cli_number(member, "weight"),
-                rf_cli_field(member, "disabled_points", NULL), pins_of(member)};
+                rf_cli_field(member, "disabled_points", nullptr), pins_of(member)};
         }
     }
     qsort(members, count, sizeof(*members), compare_ids);
-    struct rf_weighted_ring placed = {0};
+    struct rf_weighted_ring placed = {};
     const int code = rf_weighted_ring_init(past->spec, members, count, &placed, err);
     const uint64_t hash = rf_placement_spec_hash(past->spec, key, strlen(key));
-    *ret_id =
-        placed.ring != NULL ? members[placed.indexes[rf_ring_owner(placed.ring, hash)]].id : NULL;
+    *ret_id = placed.ring != nullptr ? members[placed.indexes[rf_ring_owner(placed.ring, hash)]].id
+                                     : nullptr;
     rf_weighted_ring_fini(&placed);
     for (size_t i = 0; i < count; i++) {
         free((char *)members[i].pins);
@@ -210,8 +210,8 @@ static int print_owner(const struct cli_options *options, const struct search *s
 {
     const struct past *past = &search->found;
     const char *key = options->arguments[1];
-    const char *id = NULL;
-    struct rf_error err = {0};
+    const char *id = nullptr;
+    struct rf_error err = {};
     const int code = find_owner(past, key, &id, &err);
     if (code < 0) {
         return rf_cli_fail(code, "explain: %s", err.text);
@@ -222,7 +222,7 @@ static int print_owner(const struct cli_options *options, const struct search *s
                           "that it had recorded; name the other registries with -registries",
                           past->server);
     }
-    if (id == NULL) {
+    if (id == nullptr) {
         return rf_cli_fail(REGFAST_ENOTFOUND, "group '%s' had no member in its ring at %s",
                            search->group, search->time);
     }
@@ -260,10 +260,10 @@ int rf_cli_explain_at(const struct cli_options *options)
     if (rf_cli_escape("GROUP", search.group, search.escaped) != CLI_OK) {
         return CLI_USAGE;
     }
-    struct rf_error err = {0};
+    struct rf_error err = {};
     const int code = rf_cli_api_try(options, false, ask, &search, &err);
-    const int status = search.found.members != NULL ? print_owner(options, &search)
-                                                    : rf_cli_fail(code, "%s", err.text);
+    const int status = search.found.members != nullptr ? print_owner(options, &search)
+                                                       : rf_cli_fail(code, "%s", err.text);
     json_decref(search.found.members);
     return status;
 }

@@ -20,21 +20,21 @@ struct fetch {
 static int fetch_history(const struct cli_api *api, void *context, struct rf_error *err)
 {
     struct fetch *fetch = context;
-    return rf_cli_api_call(api, "GET", fetch->path, NULL, &fetch->history, err);
+    return rf_cli_api_call(api, "GET", fetch->path, nullptr, &fetch->history, err);
 }
 
 static void add_reason(struct rf_table *table, const json_t *change)
 {
     const char *reason = rf_cli_field(change, "reason", "-");
-    const char *output = rf_cli_field(change, "output", NULL);
+    const char *output = rf_cli_field(change, "output", nullptr);
     const json_t *before = json_object_get(json_object_get(change, "before"), "weight");
     const json_t *after = json_object_get(json_object_get(change, "after"), "weight");
     if (strcmp(reason, "updated") == 0 && !json_equal(before, after)) {
         rf_table_add(table, "updated: weight %lld to %lld", json_integer_value(before),
                      json_integer_value(after));
     } else {
-        rf_table_add(table, "%s%s%s", reason, output != NULL ? ": " : "",
-                     output != NULL ? output : "");
+        rf_table_add(table, "%s%s%s", reason, output != nullptr ? ": " : "",
+                     output != nullptr ? output : "");
     }
 }
 
@@ -83,7 +83,7 @@ static void print_changes(const json_t *changes, const json_t *gaps)
     for (size_t i = json_array_size(changes); i-- > 0;) {
         const json_t *change = json_array_get(changes, i);
         const char *time = rf_cli_field(change, "time", "");
-        for (const json_t *gap; (gap = json_array_get(gaps, next)) != NULL &&
+        for (const json_t *gap; (gap = json_array_get(gaps, next)) != nullptr &&
                                 strcmp(rf_cli_field(gap, "from", ""), time) < 0;
              next++) {
             if (table.count > 0 || strcmp(rf_cli_field(gap, "to", ""), time) >= 0) {
@@ -123,7 +123,7 @@ static int check_names(const struct cli_options *options)
 static void warn_of_handover(const struct cli_options *options)
 {
     struct regfast_member_list *list;
-    if (regfast_members(options->client, options->arguments[0], &list, NULL, 0) >= 0) {
+    if (regfast_members(options->client, options->arguments[0], &list, nullptr, 0) >= 0) {
         rf_cli_warn_of_handover(options->arguments[0], list);
         regfast_member_list_free(list);
     }
@@ -138,10 +138,10 @@ int rf_cli_history(const struct cli_options *options)
          rf_cli_escape("ID", options->arguments[1], id) != CLI_OK)) {
         return CLI_USAGE;
     }
-    struct fetch fetch = {0};
+    struct fetch fetch = {};
     (void)snprintf(fetch.path, sizeof(fetch.path), "/v1/groups/%s/history?id=%s&limit=%u", group,
                    id, options->limit);
-    struct rf_error err = {0};
+    struct rf_error err = {};
     const int code = rf_cli_api_try(options, false, fetch_history, &fetch, &err);
     if (code < 0) {
         return rf_cli_fail(code, "%s", err.text);

@@ -43,7 +43,7 @@ static int fail_no_group(const char *server, const char *group,
     const char *meant = rf_suggest(group, known, list->count, sizeof(known[0]));
     free(known);
     const char *quoted = RF_QUOTED(group);
-    if (meant != NULL) {
+    if (meant != nullptr) {
         return rf_cli_fail(REGFAST_ENOTFOUND, "%s has no group %s; did you mean '%s'?", server,
                            quoted, meant);
     }
@@ -60,7 +60,7 @@ static int fail_no_group(const char *server, const char *group,
 static int fail_group(struct regfast_client *client, const char *group, const char *error)
 {
     struct regfast_group_list *list;
-    if (regfast_groups(client, &list, NULL, 0) < 0) {
+    if (regfast_groups(client, &list, nullptr, 0) < 0) {
         return rf_cli_fail(REGFAST_ENOTFOUND, "%s", error);
     }
     bool exists = false;
@@ -90,10 +90,11 @@ static enum cli_listener find_gossip(const char *servers, char ret_address[ADDRE
     struct rf_entries entries = rf_entries(servers);
     const char *entry;
     size_t size;
-    while (listener != CLI_LISTENER_GOSSIP && rf_entries_next(&entries, &entry, &size, NULL) == 1) {
+    while (listener != CLI_LISTENER_GOSSIP &&
+           rf_entries_next(&entries, &entry, &size, nullptr) == 1) {
         struct rf_host_port host_port;
         (void)snprintf(ret_address, ADDRESS_SIZE, "%.*s", (int)size, entry);
-        listener = rf_host_port_parse(ret_address, CLI_PORT_DEFAULT, &host_port, NULL) < 0
+        listener = rf_host_port_parse(ret_address, CLI_PORT_DEFAULT, &host_port, nullptr) < 0
                        ? CLI_LISTENER_UNKNOWN
                        : rf_cli_find_listener(&host_port);
     }
@@ -129,7 +130,7 @@ static int fail_registry(const struct cli_options *options, int code, const char
 int rf_cli_fail_call(const struct cli_options *options, const char *group, int code,
                      const char *error)
 {
-    if (code == REGFAST_ENOTFOUND && group != NULL) {
+    if (code == REGFAST_ENOTFOUND && group != nullptr) {
         return fail_group(options->client, group, error);
     }
     if (code == REGFAST_EUNAVAILABLE || code == -ETIMEDOUT || code == REGFAST_EMALFORMED) {

@@ -26,7 +26,7 @@ static const char ping[] = "\x00\x82\xa5SeqNo\x01\xa4Node\xa0";
 
 static bool speaks_gossip(int fd)
 {
-    unsigned char answer[2] = {0};
+    unsigned char answer[2] = {};
     struct pollfd pollfd = {.fd = fd, .events = POLLIN};
     if (send(fd, ping, sizeof(ping) - 1, MSG_NOSIGNAL) < 0 || poll(&pollfd, 1, ANSWER_MS) != 1 ||
         recv(fd, answer, sizeof(answer), 0) != (ssize_t)sizeof(answer)) {
@@ -39,10 +39,10 @@ static bool speaks_gossip(int fd)
 enum cli_listener rf_cli_find_listener(const struct rf_host_port *host_port)
 {
     struct rf_address address;
-    if (rf_host_port_resolve(host_port, &address, 1, NULL) < 0) {
+    if (rf_host_port_resolve(host_port, &address, 1, nullptr) < 0) {
         return CLI_LISTENER_UNKNOWN;
     }
-    const int fd = rf_connect_start(&address, NULL);
+    const int fd = rf_connect_start(&address, nullptr);
     int code = fd;
     bool is_gossip = false;
     if (fd >= 0) {

@@ -20,9 +20,9 @@
 /* Escapes control characters, because names come from untrusted peers. */
 static void RF_PRINTF(2, 0) print_escaped(FILE *stream, const char *format, va_list args)
 {
-    char *text = NULL;
+    char *text = nullptr;
     char *escaped =
-        RF_MUST(vasprintf(&text, format, args) < 0 ? NULL : rf_text_escape(text, "\n\t"));
+        RF_MUST(vasprintf(&text, format, args) < 0 ? nullptr : rf_text_escape(text, "\n\t"));
     (void)fputs(escaped, stream); /* main checks for errors */
     free(escaped);
     free(text);
@@ -66,7 +66,7 @@ json_t *rf_cli_json_text(const void *text, size_t size)
 {
     static const char replacement[] = "\xef\xbf\xbd"; /* U+FFFD */
     json_t *string = json_stringn(text, size);
-    if (string != NULL) {
+    if (string != nullptr) {
         return string;
     }
     char *again = rf_alloc(3 * size);
@@ -133,7 +133,7 @@ struct rf_member rf_cli_with_meta(const struct regfast_member *member, char meta
         at = stpcpy(stpcpy(at, member->meta[i].key), "="); /* the library has checked the size */
         at = stpcpy(stpcpy(at, member->meta[i].value), "\n");
     }
-    whole.meta = at == meta ? NULL : meta;
+    whole.meta = at == meta ? nullptr : meta;
     return whole;
 }
 
@@ -163,19 +163,19 @@ const char *rf_cli_reason(const struct regfast_member *member)
 
 json_t *rf_cli_json_member(const struct regfast_member *member)
 {
-    json_t *object = json_pack("{s:o, s:o, s:I, s:o*, s:s, s:s, s:b}", "id",
-                               rf_cli_json_name(member->id), "addr", rf_cli_json_name(member->addr),
-                               "weight", (json_int_t)member->weight, "next_weight",
-                               member->next_weight >= 0 ? json_integer(member->next_weight) : NULL,
-                               "state", regfast_member_state_name(member->state), "health",
-                               regfast_health_name(member->health), "in_ring", member->in_ring);
+    json_t *object = json_pack(
+        "{s:o, s:o, s:I, s:o*, s:s, s:s, s:b}", "id", rf_cli_json_name(member->id), "addr",
+        rf_cli_json_name(member->addr), "weight", (json_int_t)member->weight, "next_weight",
+        member->next_weight >= 0 ? json_integer(member->next_weight) : nullptr, "state",
+        regfast_member_state_name(member->state), "health", regfast_health_name(member->health),
+        "in_ring", member->in_ring);
     const struct rf_member fields = rf_member_from_public(member);
     RF_FIELD_EACH(field, rf_member_fields, RF_FIELD_LISTED) {
         if (rf_member_shows(&fields, field)) {
             set_field(object, &fields, field);
         }
     }
-    if (member->pins != NULL) {
+    if (member->pins != nullptr) {
         json_t *pins = json_array();
         for (const char *at = member->pins; *at != '\0'; at += RF_PIN_DIGITS) {
             (void)json_array_append_new(pins, json_stringn(at, RF_PIN_DIGITS));
@@ -183,7 +183,7 @@ json_t *rf_cli_json_member(const struct regfast_member *member)
         (void)json_object_set_new(object, "pins", pins);
     }
     const char *problem = rf_handover_problem_name(rf_cli_handover_problem_kind(member));
-    if (problem != NULL) {
+    if (problem != nullptr) {
         (void)json_object_set_new(object, "handover_problem", json_string(problem));
     }
     json_t *meta = json_object();
@@ -203,8 +203,8 @@ void rf_cli_add_reason(struct rf_table *table, const struct regfast_member *memb
     }
     rf_table_add(table, "%s%s%s%s%s%s", rf_cli_reason(member), next,
                  member->marked_weight != 0 ? ", weight set" : "",
-                 member->pins != NULL ? ", pins" : "", member->output != NULL ? ": " : "",
-                 member->output != NULL ? member->output : "");
+                 member->pins != nullptr ? ", pins" : "", member->output != nullptr ? ": " : "",
+                 member->output != nullptr ? member->output : "");
 }
 
 /* The labels of the exclusive handover are meant for the libraries. Scripts still get them. */
@@ -277,7 +277,7 @@ void rf_cli_add_since(struct rf_table *table, uint64_t since_ms)
 
 int rf_cli_print_json(json_t *document)
 {
-    if (document == NULL) {
+    if (document == nullptr) {
         return rf_cli_fail(-EIO, "cannot print the result as JSON");
     }
     (void)json_dumpf(document, stdout, CLI_JSON_FLAGS); /* main checks for errors */

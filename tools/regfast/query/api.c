@@ -43,7 +43,7 @@ static int call_socket(const struct cli_options *options, struct rf_http_call ca
     for (uint64_t now_ms; code == -EAGAIN && (now_ms = rf_clock_ns() / RF_MS) < end_ms;) {
         call.timeout_ms = end_ms - now_ms;
         code = rf_http_call(&call, ret_body, err);
-        (void)poll(NULL, 0, code == -EAGAIN ? RETRY_MS : 0);
+        (void)poll(nullptr, 0, code == -EAGAIN ? RETRY_MS : 0);
     }
     if (code == -EAGAIN || code == -ETIMEDOUT) {
         return rf_error_set(err, -ETIMEDOUT, "admin socket '%s': no reply within %llu ms",
@@ -82,14 +82,14 @@ static int call_port(const struct cli_api *api, struct rf_http_call call, char *
     const struct rf_credentials *credentials = api->credentials;
     call.address = api->name;
     call.ca_file = credentials->ca_file;
-    call.token = credentials->token[0] != '\0' ? credentials->token : NULL;
+    call.token = credentials->token[0] != '\0' ? credentials->token : nullptr;
     call.timeout_ms = api->options->timeout_ms;
-    if (credentials->tls != NULL) {
+    if (credentials->tls != nullptr) {
         RF_ASSERT(api->trusted_host[0] != '\0');
         call.server_name =
             credentials->server_name[0] != '\0' ? credentials->server_name : api->trusted_host;
     }
-    int code = credentials->tls == NULL && call.token != NULL
+    int code = credentials->tls == nullptr && call.token != nullptr
                    ? call_plaintext(api, call, ret_body, err)
                    : rf_http_call(&call, ret_body, err);
     if (code == RF_ETLS && credentials->accepts_host && credentials->server_name[0] != '\0') {
@@ -128,17 +128,17 @@ static int code_of(int status)
 static int fail_response(const struct cli_api *api, int status, const json_t *response,
                          struct rf_error *err)
 {
-    const char *message = rf_cli_field(response, "message", NULL);
-    if (api->credentials == NULL) {
+    const char *message = rf_cli_field(response, "message", nullptr);
+    if (api->credentials == nullptr) {
         /* The socket needs no token, so a refusal is about the request. */
-        return message != NULL
+        return message != nullptr
                    ? rf_error_set(err, status == 403 ? -EIO : code_of(status), "%s", message)
                    : rf_error_set(err, -EIO,
                                   "unexpected response with status %d; is -admin the socket of a "
                                   "registry?",
                                   status);
     }
-    if (message == NULL || strncmp(message, "no route ", strlen("no route ")) == 0) {
+    if (message == nullptr || strncmp(message, "no route ", strlen("no route ")) == 0) {
         return rf_error_set(err, REGFAST_EUNAVAILABLE,
                             "%s does not know this request (status %d); upgrade the registries to "
                             "the release of this command, or check the address",
@@ -154,16 +154,16 @@ int rf_cli_api_call(const struct cli_api *api, const char *method, const char *p
     if (status < 0) {
         return status;
     }
-    char *json = body != NULL ? RF_MUST(json_dumps(body, JSON_COMPACT)) : NULL;
+    char *json = body != nullptr ? RF_MUST(json_dumps(body, JSON_COMPACT)) : nullptr;
     const struct rf_http_call call = {.method = method, .path = path, .json = json};
-    char *text = NULL;
-    status = api->credentials == NULL ? call_socket(api->options, call, &text, err)
-                                      : call_port(api, call, &text, err);
+    char *text = nullptr;
+    status = api->credentials == nullptr ? call_socket(api->options, call, &text, err)
+                                         : call_port(api, call, &text, err);
     free(json);
     if (status < 0) {
         return status;
     }
-    json_t *response = json_loads(text, 0, NULL);
+    json_t *response = json_loads(text, 0, nullptr);
     free(text);
     if ((status == 200 || status == 202) && json_is_object(response)) {
         *ret_result = response;
@@ -180,12 +180,12 @@ int rf_cli_api_try(const struct cli_options *options, bool may_use_admin, cli_at
                    void *context, struct rf_error *err)
 {
     struct cli_api api = {.options = options, .name = "the registry"};
-    if (may_use_admin && options->admin != NULL) {
+    if (may_use_admin && options->admin != nullptr) {
         return attempt(&api, context, err);
     }
     struct rf_registries *registries = &options->client->registries;
     api.credentials = &options->client->credentials;
-    struct rf_error refusal = {0}; /* it says more than a later registry that is down */
+    struct rf_error refusal = {}; /* it says more than a later registry that is down */
     for (size_t i = 0; i < registries->count; i++) {
         struct rf_registry *registry = rf_registries_next(registries);
         api.address = registry->host_port;
@@ -216,7 +216,7 @@ struct exchange {
 static int send_request(const struct cli_api *api, void *context, struct rf_error *err)
 {
     struct exchange *exchange = context;
-    json_t *result = NULL;
+    json_t *result = nullptr;
     const int status =
         rf_cli_api_call(api, exchange->method, exchange->path, exchange->body, &result, err);
     if (status > 0) {
@@ -232,7 +232,7 @@ int rf_cli_api_send(const struct cli_options *options, const char *method, const
     struct exchange exchange = {.method = method, .path = path, .body = body};
     const int code = rf_cli_api_try(options, true, send_request, &exchange, err);
     *ret_result = exchange.result;
-    if (code < 0 && exchange.result != NULL) {
+    if (code < 0 && exchange.result != nullptr) {
         return rf_error_set(err, REGFAST_EUNAVAILABLE,
                             "no majority of the registries has confirmed this; the others follow "
                             "when they are reached. regfast doctor shows why they are not");
@@ -243,9 +243,9 @@ int rf_cli_api_send(const struct cli_options *options, const char *method, const
 int rf_cli_admin_post(const struct cli_options *options, const char *path, json_t *request,
                       json_t **ret_result)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     int code;
-    if (options->admin == NULL) {
+    if (options->admin == nullptr) {
         code = rf_error_set(
             &err, -EINVAL,
             "this command needs a registry's admin socket: give -admin PATH, or set REGFAST_ADMIN; "

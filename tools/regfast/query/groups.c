@@ -48,7 +48,7 @@ static void find_problems(struct entry *entry)
         entry->failed_count += rank == CLI_RANK_FAILED;
         /* A drain is a problem only if it leaves the keys without an owner. */
         if (rank <= (entry->group->in_ring_count == 0 ? CLI_RANK_DRAINING : CLI_RANK_FAILED) &&
-            (worst == NULL || rank < rf_cli_rank(worst) ||
+            (worst == nullptr || rank < rf_cli_rank(worst) ||
              (rank == rf_cli_rank(worst) && member->since_ms > worst->since_ms))) {
             entry->problem = member;
         }
@@ -57,7 +57,7 @@ static void find_problems(struct entry *entry)
 
 static enum severity severity_of(const struct entry *entry)
 {
-    if (entry->problem == NULL) {
+    if (entry->problem == nullptr) {
         return SEVERITY_NONE;
     }
     if (entry->group->in_ring_count == 0 || entry->group->panic) {
@@ -87,7 +87,7 @@ static int add_group(struct selection *selection, const struct cli_options *opti
         int code = regfast_members(options->client, group->name, &entry.list, error, sizeof(error));
         if (code < 0) { /* it may have been removed since the list of groups was fetched */
             return code == REGFAST_ENOTFOUND ? CLI_OK
-                                             : rf_cli_fail_call(options, NULL, code, error);
+                                             : rf_cli_fail_call(options, nullptr, code, error);
         }
         rf_cli_listing_init(&entry.listing, options, entry.list);
         if (is_filtered && entry.listing.count == 0) {
@@ -103,7 +103,7 @@ static int add_group(struct selection *selection, const struct cli_options *opti
 
 static int fetch_summaries(const struct cli_api *api, void *ret_reply, struct rf_error *err)
 {
-    return rf_cli_api_call(api, "GET", "/v1/groups", NULL, ret_reply, err);
+    return rf_cli_api_call(api, "GET", "/v1/groups", nullptr, ret_reply, err);
 }
 
 /* Returns an object whose keys are the groups with handover problems. Only HTTP tells those without
@@ -111,8 +111,8 @@ static int fetch_summaries(const struct cli_api *api, void *ret_reply, struct rf
 static json_t *find_handover_problems(const struct cli_options *options)
 {
     json_t *names = json_object();
-    json_t *reply = NULL;
-    struct rf_error err = {0};
+    json_t *reply = nullptr;
+    struct rf_error err = {};
     if (rf_cli_api_try(options, false, fetch_summaries, (void *)&reply, &err) < 0) {
         return names;
     }
@@ -142,11 +142,11 @@ static int add_groups(struct selection *selection, const struct cli_options *opt
 {
     selection->count = 0;
     selection->entries = rf_alloc(selection->groups->count * sizeof(selection->entries[0]));
-    json_t *problems = needs_members ? NULL : find_handover_problems(options);
+    json_t *problems = needs_members ? nullptr : find_handover_problems(options);
     int status = CLI_OK;
     for (size_t i = 0; status == CLI_OK && i < selection->groups->count; i++) {
         const struct regfast_group *group = selection->groups->groups[i];
-        const bool has_problem = json_object_get(problems, group->name) != NULL;
+        const bool has_problem = json_object_get(problems, group->name) != nullptr;
         status = add_group(selection, options, group, needs_members || has_problem);
     }
     json_decref(problems);
@@ -162,7 +162,7 @@ static int add_groups(struct selection *selection, const struct cli_options *opt
 static json_t *json_handover_problem(const struct entry *entry)
 {
     const struct regfast_member *member = rf_cli_find_handover_problem(entry->list);
-    return member != NULL ? rf_cli_json_name(rf_cli_handover_problem(member)) : NULL;
+    return member != nullptr ? rf_cli_json_name(rf_cli_handover_problem(member)) : nullptr;
 }
 
 static int print_groups_json(const struct selection *selection)
@@ -194,7 +194,7 @@ static int print_groups_json(const struct selection *selection)
 /* Adds the cells REASON and AGE. `member` may be NULL. */
 static void add_cause(struct rf_table *table, const struct regfast_member *member)
 {
-    if (member == NULL) {
+    if (member == nullptr) {
         rf_table_add(table, "-");
         rf_table_add(table, "-");
     } else {
@@ -235,13 +235,13 @@ static void print_groups_for_terminal(const struct cli_options *options,
                                                {"PLACEMENT", RF_TEXT},   {"REASON", RF_MESSAGE},
                                                {"AGE", RF_NUMBER}};
     struct rf_table table = {RF_TABLE(columns)};
-    const bool has_problems = selection->count > 0 && selection->entries[0].problem != NULL;
+    const bool has_problems = selection->count > 0 && selection->entries[0].problem != nullptr;
     table.columns_count -= has_problems ? 0 : 2;
     size_t hidden_count = 0;
     for (size_t i = 0; i < selection->count; i++) {
         const struct entry *entry = &selection->entries[i];
         const struct regfast_group *group = entry->group;
-        if (group->in_ring_count == 0 && entry->problem == NULL && !options->all &&
+        if (group->in_ring_count == 0 && entry->problem == nullptr && !options->all &&
             !rf_member_filter_is_set(&options->filter)) {
             hidden_count++;
             continue;
@@ -272,7 +272,7 @@ int rf_cli_groups(const struct cli_options *options)
     static struct selection selection;
     int code = regfast_groups(options->client, &selection.groups, error, sizeof(error));
     if (code < 0) {
-        return rf_cli_fail_call(options, NULL, code, error);
+        return rf_cli_fail_call(options, nullptr, code, error);
     }
     int status = add_groups(&selection, options, false);
     if (status == CLI_OK && options->json) {
@@ -344,7 +344,7 @@ static void print_overview(const struct cli_options *options, const struct selec
         {"GROUP", RF_TEXT},   {"MEMBER", RF_TEXT},    {"ADDR", RF_TEXT}, {"STATE", RF_STATE},
         {"HEALTH", RF_STATE}, {"REASON", RF_MESSAGE}, {"AGE", RF_NUMBER}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
-    struct cli_counts counts = {0};
+    struct cli_counts counts = {};
     const enum cli_rank last = last_rank(options, selection);
     for (size_t i = 0; i < selection->count; i++) {
         add_members(&table, &selection->entries[i], last, &counts);
@@ -370,10 +370,10 @@ int rf_cli_overview(const struct cli_options *options)
     int code = regfast_groups(options->client, &selection.groups, error, sizeof(error));
     if (code < 0) {
         if (!options->json) {
-            rf_cli_print_help(options->program, NULL);
+            rf_cli_print_help(options->program, nullptr);
             (void)putchar('\n');
         }
-        return rf_cli_fail_call(options, NULL, code, error);
+        return rf_cli_fail_call(options, nullptr, code, error);
     }
     int status = add_groups(&selection, options, true);
     if (options->json) {

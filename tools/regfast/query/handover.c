@@ -20,18 +20,18 @@ bool rf_cli_handover_lacks_secret(const struct regfast_member *member)
 
 const struct regfast_member *rf_cli_find_handover_problem(const struct regfast_member_list *list)
 {
-    for (size_t i = 0; list != NULL && i < list->count; i++) {
-        if (rf_cli_handover_problem(list->members[i]) != NULL) {
+    for (size_t i = 0; list != nullptr && i < list->count; i++) {
+        if (rf_cli_handover_problem(list->members[i]) != nullptr) {
             return list->members[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void rf_cli_warn_of_handover(const char *group, const struct regfast_member_list *list)
 {
     const struct regfast_member *member = rf_cli_find_handover_problem(list);
-    if (member != NULL) {
+    if (member != nullptr) {
         (void)rf_cli_fail(
             0, "warning: group %s has a handover problem: %s reports \"%s\"; see regfast doctor",
             RF_QUOTED(group), RF_QUOTED(member->id), rf_cli_handover_problem(member));

@@ -34,14 +34,14 @@ bool rf_cli_matches(const struct rf_member_filter *filter, const struct regfast_
 const char *rf_cli_current_meta(const struct regfast_member *member, const char *key)
 {
     if (member->state == REGFAST_MEMBER_LEFT || member->state == REGFAST_MEMBER_FAILED) {
-        return NULL;
+        return nullptr;
     }
     for (size_t i = 0; i < member->meta_count; i++) {
         if (strcmp(member->meta[i].key, key) == 0) {
             return member->meta[i].value;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool rf_cli_takes_part(const struct regfast_member *member)

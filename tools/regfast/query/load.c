@@ -37,7 +37,7 @@ double rf_cli_load_mean(const struct regfast_member_list *list, uint32_t usual_w
 unsigned rf_cli_largest_key_percent(const struct regfast_member *member)
 {
     const char *text = rf_cli_current_meta(member, RF_LARGEST_KEY_KEY);
-    const unsigned long percent = text != NULL ? strtoul(text, NULL, 10) : 0;
+    const unsigned long percent = text != nullptr ? strtoul(text, nullptr, 10) : 0;
     return percent <= 100 ? (unsigned)percent : 0;
 }
 
@@ -51,7 +51,7 @@ static const char *state_of(const struct regfast_member *member, bool is_off)
     if (!rf_cli_takes_part(member)) {
         return "excluded";
     }
-    if (state != NULL) {
+    if (state != nullptr) {
         return state;
     }
     return rf_slice_text(member->disabled_points).size > 0 ? "active" : "passive";
@@ -60,7 +60,7 @@ static const char *state_of(const struct regfast_member *member, bool is_off)
 size_t rf_cli_load_columns_count(const struct regfast_member *member)
 {
     if (rf_cli_largest_key_percent(member) > 0 ||
-        rf_cli_current_meta(member, RF_REBALANCING_STATE_KEY) != NULL) {
+        rf_cli_current_meta(member, RF_REBALANCING_STATE_KEY) != nullptr) {
         return CLI_LOAD_COLUMNS;
     }
     return member->load != 0 ? CLI_REPORT_COLUMNS : 0;

@@ -51,8 +51,8 @@ static const struct regfast_member *find_next_owner(const struct batch *batch,
                                                     const struct regfast_key *key)
 {
     const struct rf_ring *ring = batch->next.placed.ring;
-    if (ring == NULL) {
-        return NULL;
+    if (ring == nullptr) {
+        return nullptr;
     }
     const uint64_t hash = rf_placement_spec_hash(batch->listed.spec, key->data, key->size);
     return rf_cli_ring_find(&batch->listed, rf_ring_member(ring, rf_ring_owner(ring, hash))->id);
@@ -81,9 +81,9 @@ static void print_match(struct batch *batch, size_t index)
     const struct regfast_owner *owner = &batch->owners[index];
     const struct regfast_member *next = find_next_owner(batch, key);
     const bool wants_next = batch->options->next_owner;
-    const char *cells[] = {owner->id, owner->addr, next != NULL ? next->id : "-",
-                           next != NULL ? next->addr : "-"};
-    if (batch->matches == NULL) {
+    const char *cells[] = {owner->id, owner->addr, next != nullptr ? next->id : "-",
+                           next != nullptr ? next->addr : "-"};
+    if (batch->matches == nullptr) {
         print_row(batch, key, cells, wants_next ? 4 : 2);
         return;
     }
@@ -93,16 +93,16 @@ static void print_match(struct batch *batch, size_t index)
             json_pack("{s:o, s:o, s:o, s:I, s:o*}", "key", rf_cli_json_text(key->data, key->size),
                       "id", rf_cli_json_name(owner->id), "addr", rf_cli_json_name(owner->addr),
                       "version", (json_int_t)owner->version, "next_owner",
-                      next != NULL ? rf_cli_json_owner(next->id, next->addr)
-                      : wants_next ? json_null()
-                                   : NULL),
+                      next != nullptr ? rf_cli_json_owner(next->id, next->addr)
+                      : wants_next    ? json_null()
+                                      : nullptr),
             owner->fencing_token));
 }
 
 static void print_server(struct batch *batch, const struct regfast_key *key)
 {
     const char *server = rf_cli_servers_owner(&batch->servers, key->data, key->size);
-    if (batch->matches == NULL) {
+    if (batch->matches == nullptr) {
         print_row(batch, key, &server, 1);
     } else {
         (void)json_array_append_new(
@@ -113,7 +113,7 @@ static void print_server(struct batch *batch, const struct regfast_key *key)
 
 static bool has_match_options(const struct cli_options *options)
 {
-    return options->spread || options->match.zone != NULL || options->match.cost != 0;
+    return options->spread || options->match.zone != nullptr || options->match.cost != 0;
 }
 
 /* Looks up one key with -zone or -spread, and prints the result. */
@@ -126,7 +126,7 @@ static int match_with(struct batch *batch, const struct regfast_key *key,
     struct regfast_choice choice;
     const int code = regfast_match_with(batch->options->client, batch->group, key->data, key->size,
                                         &options, &choice, error, REGFAST_ERROR_SIZE);
-    if (code == 0 && batch->matches == NULL) {
+    if (code == 0 && batch->matches == nullptr) {
         const char *cells[] = {choice.member.id, choice.member.addr,
                                choice.zone[0] != '\0' ? choice.zone : "-",
                                choice.is_owner ? "yes" : "no"};
@@ -148,7 +148,7 @@ static int flush(struct batch *batch)
 {
     char error[REGFAST_ERROR_SIZE];
     int code = 0;
-    if (batch->servers.placed.ring != NULL) {
+    if (batch->servers.placed.ring != nullptr) {
         for (size_t i = 0; i < batch->count; i++) {
             print_server(batch, &batch->keys[i]);
         }
@@ -221,7 +221,7 @@ static int match_all(struct batch *batch, int keys_count, char **keys)
 static int match_group(struct batch *batch)
 {
     const struct cli_options *options = batch->options;
-    if (options->registration.placement != NULL) {
+    if (options->registration.placement != nullptr) {
         return rf_cli_fail(-EINVAL,
                            "match: -placement needs -servers; a group has its own placement");
     }
@@ -236,7 +236,7 @@ static int match_group(struct batch *batch)
         status = rf_cli_ring_load(options, batch->group, &batch->listed);
         if (status == CLI_OK) {
             status =
-                rf_cli_next_ring_build(&batch->listed, &(struct cli_ring_changes){0}, &batch->next);
+                rf_cli_next_ring_build(&batch->listed, &(struct cli_ring_changes){}, &batch->next);
         }
     } else if (has_match_options(options)) {
         batch->table = (struct rf_table){RF_TABLE(choice_columns)};
@@ -261,7 +261,7 @@ static int match_servers(struct batch *batch)
     if (options->next_owner) {
         return rf_cli_fail(-EINVAL, "match: -next-owner needs a group; leave out -servers");
     }
-    if (options->registration.placement == NULL) {
+    if (options->registration.placement == nullptr) {
         return rf_cli_fail(-EINVAL, "match: -servers needs -placement, for example nginx");
     }
     if (rf_placement_spec_parse(options->registration.placement, &spec, &err) < 0) {
@@ -281,13 +281,13 @@ static int match_servers(struct batch *batch)
 
 int rf_cli_match(const struct cli_options *options)
 {
-    if (has_match_options(options) && (options->servers != NULL || options->next_owner)) {
+    if (has_match_options(options) && (options->servers != nullptr || options->next_owner)) {
         return rf_cli_fail(
             -EINVAL, "match: -zone and -spread cannot be combined with -servers or -next-owner");
     }
     static struct batch batch;
     batch.options = options;
     batch.is_terminal = !options->json && rf_terminal(stdout).is_tty;
-    batch.matches = options->json ? json_array() : NULL;
-    return options->servers != NULL ? match_servers(&batch) : match_group(&batch);
+    batch.matches = options->json ? json_array() : nullptr;
+    return options->servers != nullptr ? match_servers(&batch) : match_group(&batch);
 }

@@ -51,13 +51,13 @@ int rf_cli_owners(const struct cli_options *options)
     if (rf_options_parse_number("N", arguments[2], 1, REGFAST_OWNERS_MAX, &count, &err) < 0) {
         return rf_cli_fail(-EINVAL, "owners: %s", err.text);
     }
-    if (options->across != NULL && strcmp(options->across, "zones") != 0) {
+    if (options->across != nullptr && strcmp(options->across, "zones") != 0) {
         return rf_cli_fail(-EINVAL, "owners: -across '%s': expected zones", options->across);
     }
     char error[REGFAST_ERROR_SIZE];
     static struct regfast_owner owners[REGFAST_OWNERS_MAX];
     int got;
-    if (options->across != NULL) {
+    if (options->across != nullptr) {
         got =
             regfast_owners_across_zones(options->client, arguments[0], arguments[1],
                                         strlen(arguments[1]), count, owners, error, sizeof(error));
@@ -81,7 +81,7 @@ static void print_problems(const struct cli_listing *listing)
     bool has_problem = false;
     for (size_t i = 0; i < listing->count; i++) {
         const char *problem = rf_cli_handover_problem(listing->members[i]);
-        if (problem != NULL) {
+        if (problem != nullptr) {
             rf_table_add(&table, "%s", listing->members[i]->id);
             rf_table_add(&table, "%s", problem);
             has_problem = true;
@@ -215,7 +215,7 @@ int rf_cli_info(const struct cli_options *options)
     struct regfast_info_list *list;
     int code = regfast_info(options->client, &list, error, sizeof(error));
     if (code < 0) {
-        return rf_cli_fail_call(options, NULL, code, error);
+        return rf_cli_fail_call(options, nullptr, code, error);
     }
     int status = options->json ? print_info_json(list) : print_info(list);
     regfast_info_list_free(list);
@@ -230,7 +230,7 @@ static int fail_stale(const struct cli_options *options)
 {
     bool has_joined = true;
     struct regfast_info_list *list;
-    if (regfast_info(options->client, &list, NULL, 0) == 0) {
+    if (regfast_info(options->client, &list, nullptr, 0) == 0) {
         for (size_t i = 0; i < list->count; i++) {
             const struct regfast_info *entry = list->entries[i];
             if (strcmp(entry->name, "cluster_state") == 0 && entry->type == REGFAST_INFO_TEXT) {
@@ -253,7 +253,7 @@ int rf_cli_ping(const struct cli_options *options)
     uint64_t time_ns;
     int code = regfast_ping(options->client, &time_ns, error, sizeof(error));
     if (code < 0) {
-        return rf_cli_fail_call(options, NULL, code, error);
+        return rf_cli_fail_call(options, nullptr, code, error);
     }
     if (regfast_last_cluster_state(options->client) == REGFAST_CLUSTER_STALE) {
         return fail_stale(options);

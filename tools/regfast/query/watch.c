@@ -59,7 +59,7 @@ static void add_change(struct watcher *watcher, const char *change,
     format_time(text);
     if (rf_terminal(stdout).is_tty) {
         struct tm parts;
-        time_t now = time(NULL);
+        time_t now = time(nullptr);
         (void)strftime(text, sizeof(text), "%H:%M:%S", localtime_r(&now, &parts));
     }
     struct rf_table *table = &watcher->table;
@@ -84,7 +84,7 @@ static int print_change(struct watcher *watcher, const struct regfast_watch_stat
 {
     char text[RF_TIME_TEXT_SIZE];
     const struct rf_member_filter *filter = &watcher->options->filter;
-    if (!rf_cli_matches(filter, member) && (was == NULL || !rf_cli_matches(filter, was))) {
+    if (!rf_cli_matches(filter, member) && (was == nullptr || !rf_cli_matches(filter, was))) {
         return CLI_OK;
     }
     if (!watcher->options->json) {
@@ -96,7 +96,7 @@ static int print_change(struct watcher *watcher, const struct regfast_watch_stat
         json_pack("{s:s, s:s, s:o, s:s, s:I, s:o, s:o}", "time", text, "change", change, "group",
                   rf_cli_json_name(watcher->group), "server", status->registry, "version",
                   (json_int_t)status->version, "member", rf_cli_json_member(member), "was",
-                  was != NULL ? rf_cli_json_member(was) : json_null()),
+                  was != nullptr ? rf_cli_json_member(was) : json_null()),
         status->fencing_token));
 }
 
@@ -150,7 +150,7 @@ static int print_present(struct watcher *watcher, const struct regfast_watch_sta
     rf_cli_listing_init(&listing, watcher->options, list);
     int code = CLI_OK;
     for (size_t i = 0; code == CLI_OK && i < listing.count; i++) {
-        code = print_change(watcher, status, "present", listing.members[i], NULL);
+        code = print_change(watcher, status, "present", listing.members[i], nullptr);
     }
     if (watcher->table.count > 0) {
         rf_table_print(&watcher->table, stdout);
@@ -173,13 +173,13 @@ static int print_changes(struct watcher *watcher, const struct regfast_watch_sta
     size_t new_at = 0;
     int code = CLI_OK;
     while (code == CLI_OK && (old_at < old_count || new_at < new_count)) {
-        const struct regfast_member *was = old_at < old_count ? before->members[old_at] : NULL;
-        const struct regfast_member *is = new_at < new_count ? after->members[new_at] : NULL;
+        const struct regfast_member *was = old_at < old_count ? before->members[old_at] : nullptr;
+        const struct regfast_member *is = new_at < new_count ? after->members[new_at] : nullptr;
         int order = old_at >= old_count ? 1 : new_at >= new_count ? -1 : strcmp(was->id, is->id);
         if (order < 0) {
             code = print_change(watcher, status, "removed", was, was);
         } else if (order > 0) {
-            code = print_change(watcher, status, "new", is, NULL);
+            code = print_change(watcher, status, "new", is, nullptr);
         } else if (!is_equal(was, is)) {
             code = print_change(watcher, status, "changed", is, was);
         }
@@ -200,8 +200,8 @@ static int handle_update(struct watcher *watcher, const struct regfast_watch_sta
     if (code < 0) {
         return rf_cli_fail(code, "watch '%s': %s", watcher->group, error);
     }
-    code = watcher->known == NULL ? print_present(watcher, status, list)
-                                  : print_changes(watcher, status, watcher->known, list);
+    code = watcher->known == nullptr ? print_present(watcher, status, list)
+                                     : print_changes(watcher, status, watcher->known, list);
     regfast_member_list_free(watcher->known);
     watcher->known = list;
     watcher->updates_seen = status->updates;
@@ -258,7 +258,7 @@ static int open_signals(void)
     (void)sigaddset(&signals, SIGINT);
     (void)sigaddset(&signals, SIGTERM);
     (void)sigaddset(&signals, SIGHUP);
-    (void)sigprocmask(SIG_BLOCK, &signals, NULL);
+    (void)sigprocmask(SIG_BLOCK, &signals, nullptr);
     int fd = signalfd(-1, &signals, SFD_CLOEXEC);
     return fd < 0 ? -errno : fd;
 }

@@ -76,7 +76,7 @@ static int query(const struct cli_options *options, const char *group,
         if (status != CLI_OK) {
             return status;
         }
-        if (explanation->ring.placed.ring == NULL) {
+        if (explanation->ring.placed.ring == nullptr) {
             return rf_cli_fail_call(options, group, REGFAST_ENOTFOUND, "");
         }
         int code = query_once(options->client, explanation, error);
@@ -101,7 +101,7 @@ static int find_successor(struct explanation *explanation)
 {
     struct cli_ring *ring = &explanation->ring;
     if (rf_placement_passes_to_next(ring->spec.placement)) {
-        explanation->successor = explanation->owners_count > 1 ? owner_at(explanation, 1) : NULL;
+        explanation->successor = explanation->owners_count > 1 ? owner_at(explanation, 1) : nullptr;
         return CLI_OK;
     }
     struct rf_error err;
@@ -114,7 +114,7 @@ static int find_successor(struct explanation *explanation)
     if (code < 0) {
         return rf_cli_fail(code, "explain: %s", err.text);
     }
-    if (rest.ring != NULL) {
+    if (rest.ring != nullptr) {
         explanation->successor =
             ring->in_ring[rest.indexes[rf_ring_owner(rest.ring, explanation->hash)]];
     }
@@ -236,7 +236,7 @@ static void print_shares(const struct explanation *explanation, bool wants_all)
 static void print_answer(const struct explanation *explanation)
 {
     const struct regfast_member *owner = owner_at(explanation, 0);
-    bool has_next = explanation->successor != NULL;
+    bool has_next = explanation->successor != nullptr;
     rf_cli_print("%s -> %s (%s), %s%s\n", explanation->key, owner->id,
                  owner->health == REGFAST_HEALTHY ? regfast_member_state_name(owner->state)
                                                   : regfast_health_name(owner->health),
@@ -250,7 +250,7 @@ static const char *exception_of(const struct explanation *explanation)
     if (explanation->pinned == owner_at(explanation, 0)) {
         return "pin";
     }
-    return explanation->plain_owner != owner_at(explanation, 0) ? "disabled_point" : NULL;
+    return explanation->plain_owner != owner_at(explanation, 0) ? "disabled_point" : nullptr;
 }
 
 static void print_exception(const struct explanation *explanation)
@@ -261,7 +261,7 @@ static void print_exception(const struct explanation *explanation)
                      explanation->plain_owner->id);
         return;
     }
-    if (pinned != NULL) {
+    if (pinned != nullptr) {
         rf_cli_print("An operator has pinned the key to %s, which is not in the ring.\n",
                      pinned->id);
     }
@@ -335,14 +335,15 @@ static int print_json(const struct explanation *explanation)
         (void)json_array_append_new(owners, rf_cli_json_owner(member->id, member->addr));
     }
     json_t *successor =
-        explanation->successor != NULL
+        explanation->successor != nullptr
             ? rf_cli_json_owner(explanation->successor->id, explanation->successor->addr)
             : json_null();
     const char *by = exception_of(explanation);
-    json_t *exception = by == NULL ? NULL
-                                   : json_pack("{s:s, s:o}", "by", by, "plain_owner",
-                                               rf_cli_json_owner(explanation->plain_owner->id,
-                                                                 explanation->plain_owner->addr));
+    json_t *exception = by == nullptr
+                            ? nullptr
+                            : json_pack("{s:s, s:o}", "by", by, "plain_owner",
+                                        rf_cli_json_owner(explanation->plain_owner->id,
+                                                          explanation->plain_owner->addr));
     return rf_cli_print_json(rf_cli_json_with_token(
         json_pack("{s:o, s:o, s:s, s:I, s:s, s:I, s:I, s:s, s:{s:s, s:I}, s:o, "
                   "s:o, s:o, "
@@ -356,7 +357,7 @@ static int print_json(const struct explanation *explanation)
                   registry_agrees(explanation), "owner",
                   rf_cli_json_owner(explanation->match.id, explanation->match.addr), "exception",
                   exception, "absent_pin",
-                  explanation->absent_pin[0] != '\0' ? explanation->absent_pin : NULL),
+                  explanation->absent_pin[0] != '\0' ? explanation->absent_pin : nullptr),
         ring->list->fencing_token));
 }
 
@@ -379,19 +380,19 @@ static int fail_differs(const struct explanation *explanation)
 static void find_absent_pin(const struct cli_options *options, struct explanation *explanation)
 {
     char group[CLI_ESCAPED_SIZE];
-    if (explanation->pinned != NULL || explanation->ring.spec.placement != RF_PLACEMENT_V2 ||
+    if (explanation->pinned != nullptr || explanation->ring.spec.placement != RF_PLACEMENT_V2 ||
         rf_cli_escape("GROUP", explanation->ring.group, group) != CLI_OK) {
         return;
     }
     char path[CLI_PATH_SIZE];
-    struct rf_error err = {0};
-    json_t *list = NULL;
+    struct rf_error err = {};
+    json_t *list = nullptr;
     (void)snprintf(path, sizeof(path), "/v1/marks?kind=pin&group=%s", group);
-    const bool is_read = rf_cli_api_send(options, "GET", path, NULL, &list, &err) >= 0;
+    const bool is_read = rf_cli_api_send(options, "GET", path, nullptr, &list, &err) >= 0;
     const json_t *pins = json_object_get(list, "marks");
     for (size_t i = 0; is_read && i < json_array_size(pins); i++) {
         const json_t *pin = json_array_get(pins, i);
-        if (strtoull(rf_cli_field(pin, "position", ""), NULL, 16) == explanation->hash &&
+        if (strtoull(rf_cli_field(pin, "position", ""), nullptr, 16) == explanation->hash &&
             strcmp(rf_cli_field(pin, "state", ""), "absent") == 0) {
             (void)snprintf(explanation->absent_pin, sizeof(explanation->absent_pin), "%s",
                            rf_cli_field(pin, "id", ""));
@@ -402,7 +403,7 @@ static void find_absent_pin(const struct cli_options *options, struct explanatio
 
 int rf_cli_explain(const struct cli_options *options)
 {
-    if (options->at != NULL) {
+    if (options->at != nullptr) {
         return rf_cli_explain_at(options);
     }
     struct explanation explanation = {.key = options->arguments[1]};

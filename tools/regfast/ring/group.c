@@ -46,7 +46,7 @@ void rf_cli_ring_free(struct cli_ring *ring)
     free((void *)ring->in_ring);
     regfast_member_list_free(ring->list);
     free(ring->server);
-    *ring = (struct cli_ring){0};
+    *ring = (struct cli_ring){};
 }
 
 static struct rf_ring_candidate candidate_of(const struct regfast_member *member)
@@ -108,7 +108,7 @@ static const char *change_pins(const struct rf_weighted_member *member,
         }
     }
     qsort(positions, count, sizeof(*positions), compare_positions);
-    char *pins = count > 0 ? rf_alloc(count * RF_PIN_DIGITS + 1) : NULL;
+    char *pins = count > 0 ? rf_alloc(count * RF_PIN_DIGITS + 1) : nullptr;
     for (size_t i = 0; i < count; i++) {
         (void)rf_pins_set_last(pins, i, positions[i]);
     }
@@ -150,7 +150,7 @@ int rf_cli_next_ring_build(const struct cli_ring *ring, const struct cli_ring_ch
 const struct regfast_member *rf_cli_ring_find(const struct cli_ring *ring, const char *id)
 {
     const size_t at = index_of(ring->list, id);
-    return at < ring->list->count ? ring->list->members[at] : NULL;
+    return at < ring->list->count ? ring->list->members[at] : nullptr;
 }
 
 double rf_cli_share(unsigned __int128 positions)

@@ -81,7 +81,7 @@ struct result {
 static bool is_raw(const char *key)
 {
     return (strlen(key) <= sizeof(struct in6_addr) && !rf_text_is_printable(key)) ||
-           strstr(key, "\\x") != NULL;
+           strstr(key, "\\x") != nullptr;
 }
 
 /* Returns the index of the line's server, as rf_cli_servers_find does. */
@@ -89,7 +89,7 @@ static size_t find_server(struct sample *sample, struct sample_key *key, const c
 {
     const size_t index = rf_cli_servers_find(&sample->servers, server);
     if (index == sample->servers.count) {
-        if (sample->unknown_server == NULL) {
+        if (sample->unknown_server == nullptr) {
             sample->unknown_server = rf_strdup(server);
             sample->unknown_line = sample->lines_count;
         }
@@ -106,7 +106,7 @@ static void repeat_key(struct sample *sample, struct sample_key *key, const char
     const size_t index = find_server(sample, key, server);
     if (index < sample->servers.count) {
         sample->server_keys[index].has_uncounted_key = true;
-        if (key->server != NULL && sample->second_server[0] == '\0') {
+        if (key->server != nullptr && sample->second_server[0] == '\0') {
             (void)rf_cli_text(sample->second_server,
                               "\n- The key %s went to both %s and %s. A server was down or was "
                               "added, both are addresses of one name, or the proxy does not choose "
@@ -114,13 +114,13 @@ static void repeat_key(struct sample *sample, struct sample_key *key, const char
                               RF_QUOTED(key->text), RF_QUOTED(key->server), RF_QUOTED(server));
         }
     }
-    key->server = NULL;
+    key->server = nullptr;
 }
 
 static void add_key(struct sample *sample, const char *text, const char *server)
 {
     struct sample_key *key =
-        RF_MUST(rf_map_get(&sample->map, offsetof(struct sample_key, text), text, NULL));
+        RF_MUST(rf_map_get(&sample->map, offsetof(struct sample_key, text), text, nullptr));
     if (key->line != 0) {
         repeat_key(sample, key, server);
         return;
@@ -140,11 +140,11 @@ static void add_key(struct sample *sample, const char *text, const char *server)
 static void add_line(struct sample *sample, char *line)
 {
     const char *key = strsep(&line, "\t");
-    line = line != NULL ? line + strspn(line, " ") : NULL;
+    line = line != nullptr ? line + strspn(line, " ") : nullptr;
     char *server =
         strsep(&line, "\t, "); /* of nginx's attempts "A, B" or "A : B", A is the first */
     /* The proxies log a missing value as "-" or "<NOSRV>", and do not hash a missing key. */
-    if (server == NULL || server[0] == '\0' || server[0] == '-' || server[0] == '<' ||
+    if (server == nullptr || server[0] == '\0' || server[0] == '-' || server[0] == '<' ||
         key[0] == '\0' || strcmp(key, "-") == 0 || strncmp(key, "# ", 2) == 0) {
         sample->skipped_count++;
         return;
@@ -156,7 +156,7 @@ static int read_sample(struct sample *sample, const char *path)
 {
     static char text[LINE_SIZE_MAX + RF_LINE_EXTRA_SIZE];
     FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
-    if (file == NULL) {
+    if (file == nullptr) {
         return rf_cli_fail(-EIO, "cannot read %s: %s", path, strerror(errno));
     }
     struct rf_lines lines = {.file = file, .text = text, .size_max = LINE_SIZE_MAX};
@@ -195,7 +195,7 @@ static const char *find_shortage(const struct sample *sample, char text[CLI_TEXT
         }
     }
     return weighted_count > 1
-               ? NULL
+               ? nullptr
                : "\n- Only one server has a weight, so every placement gives it all keys.";
 }
 
@@ -213,7 +213,7 @@ static size_t count_agreeing(const struct sample *sample, const struct cli_serve
     size_t count = sample->count;
     for (size_t i = 0; i < sample->count && count >= needed; i++) {
         const struct sample_key *key = sample->keys[i];
-        count -= key->server == NULL || strcmp(key->server, owner_of(servers, key->text)) != 0;
+        count -= key->server == nullptr || strcmp(key->server, owner_of(servers, key->text)) != 0;
     }
     return count;
 }
@@ -249,7 +249,7 @@ static unsigned try_placement(const struct sample *sample, const struct search *
     }
     if (code == 0) {
         const size_t count = count_agreeing(sample, &servers, result->agree_count);
-        if (count >= result->agree_count + (result->ties != NULL)) {
+        if (count >= result->agree_count + (result->ties != nullptr)) {
             json_decref(result->ties);
             result->ties = json_array();
             const struct cli_servers worse = result->best;
@@ -349,7 +349,7 @@ static const char *find_doubt(const struct sample *sample, const struct search *
                            hashed_count, KEYS_MIN);
     }
     return result->rival[0] == '\0'
-               ? NULL
+               ? nullptr
                : rf_cli_text(text,
                              "the sample also agrees with %s, which gives other keys other "
                              "servers. Log more keys, or choose with -placement and -hash-tag",
@@ -361,7 +361,7 @@ static const char *find_doubt(const struct sample *sample, const struct search *
 static bool is_addr(const char *text)
 {
     struct rf_host_port addr;
-    return rf_host_port_parse(text, 0, &addr, NULL) == 0 && !rf_host_is_any(addr.host) &&
+    return rf_host_port_parse(text, 0, &addr, nullptr) == 0 && !rf_host_is_any(addr.host) &&
            (rf_host_is_ip(addr.host) || rf_host_is_name(addr.host));
 }
 
@@ -371,13 +371,13 @@ static json_t *make_command(const struct cli_options *options, struct rf_placeme
     const char *group = options->registration.group;
     const char *addr = is_addr(server->id)         ? server->id
                        : is_addr(server->hash_key) ? server->hash_key
-                                                   : NULL;
+                                                   : nullptr;
     const bool has_hash_key =
         !rf_placement_is_by_id(spec.placement) && !rf_text_is_equal(addr, server->hash_key);
     return json_sprintf(
         "regfast register -group %s -id %s -addr %s -check tcp -placement %s%s%s -weight %u",
-        group != NULL ? CLI_WORD(group) : "GROUP", CLI_WORD(server->id),
-        addr != NULL ? CLI_WORD(addr) : "HOST:PORT", CLI_WORD(RF_PLACEMENT_SPEC_TEXT(spec)),
+        group != nullptr ? CLI_WORD(group) : "GROUP", CLI_WORD(server->id),
+        addr != nullptr ? CLI_WORD(addr) : "HOST:PORT", CLI_WORD(RF_PLACEMENT_SPEC_TEXT(spec)),
         has_hash_key ? " -hash-key " : "", has_hash_key ? CLI_WORD(server->hash_key) : "",
         server->weight);
 }
@@ -453,18 +453,18 @@ static void print_text(const struct sample *sample, const struct result *result,
  */
 static const char *find_alias(const struct sample *sample, const struct result *result)
 {
-    const char *alias = NULL;
+    const char *alias = nullptr;
     size_t count = 0;
     for (size_t i = 0; i < sample->count; i++) {
         if (sample->keys[i]->has_unknown_server) {
             const char *owner = owner_of(&result->best, sample->keys[i]->text);
             if (count++ > 0 && owner != alias) {
-                return NULL;
+                return nullptr;
             }
             alias = owner;
         }
     }
-    return count >= KEYS_MIN / 2 ? alias : NULL;
+    return count >= KEYS_MIN / 2 ? alias : nullptr;
 }
 
 static const char *explain_unknown_server(const struct sample *sample, const struct result *result,
@@ -481,8 +481,8 @@ static const char *explain_unknown_server(const struct sample *sample, const str
     }
     const char *alias = has_best_placement(sample, result) && result->best.count > 1
                             ? find_alias(sample, result)
-                            : NULL;
-    if (alias != NULL) {
+                            : nullptr;
+    if (alias != nullptr) {
         return rf_cli_text(text,
                            "\n- The server %s of line %zu is not in -servers, and all its keys "
                            "belong to %s. It seems to be a second address of the same name. "
@@ -511,25 +511,26 @@ static int fail_to_agree(const struct sample *sample, const struct result *resul
         "\n- The program may use a ring that regfast does not implement, modulo hashing, or "
         "HAProxy's balance hash src. See the list in docs/reference/placements.md.";
     /* Keys without a single listed server have their cause already. */
-    const struct sample_key *moved = NULL;
-    for (size_t i = 0; moved == NULL && i < sample->count; i++) {
+    const struct sample_key *moved = nullptr;
+    for (size_t i = 0; moved == nullptr && i < sample->count; i++) {
         const struct sample_key *key = sample->keys[i];
-        if (key->server != NULL && strcmp(key->server, owner_of(&result->best, key->text)) != 0) {
+        if (key->server != nullptr &&
+            strcmp(key->server, owner_of(&result->best, key->text)) != 0) {
             moved = key;
         }
     }
     char text[CLI_TEXT_SIZE];
     return rf_cli_fail(
         -EIO, "import: no placement agrees with all keys.%s Likely causes:%s%s%s%s%s%s",
-        moved != NULL && has_best_placement(sample, result)
+        moved != nullptr && has_best_placement(sample, result)
             ? CLI_TEXT(" The first that disagrees is %s in line %zu.", RF_QUOTED(moved->text),
                        moved->line)
             : "",
         sample->raw_count > sample->count / 4 ? "\n- The keys are raw bytes. " RAW_BYTES_ADVICE
                                               : "",
-        sample->unknown_server != NULL ? explain_unknown_server(sample, result, text) : "",
-        sample->second_server, shortage != NULL ? shortage : "", result->untried,
-        moved != NULL ? guesses : "");
+        sample->unknown_server != nullptr ? explain_unknown_server(sample, result, text) : "",
+        sample->second_server, shortage != nullptr ? shortage : "", result->untried,
+        moved != nullptr ? guesses : "");
 }
 
 static int report(const struct cli_options *options, const struct sample *sample,
@@ -539,8 +540,8 @@ static int report(const struct cli_options *options, const struct sample *sample
     const char *shortage = find_shortage(sample, text);
     const bool agrees = result->agree_count == sample->count;
     const char *doubt =
-        agrees && shortage == NULL ? find_doubt(sample, search, result, text) : NULL;
-    json_t *commands = agrees && shortage == NULL && doubt == NULL
+        agrees && shortage == nullptr ? find_doubt(sample, search, result, text) : nullptr;
+    json_t *commands = agrees && shortage == nullptr && doubt == nullptr
                            ? make_commands(options, &result->best)
                            : json_array();
     int status = CLI_OK;
@@ -549,7 +550,7 @@ static int report(const struct cli_options *options, const struct sample *sample
         status = rf_cli_print_json(json_pack(
             "{s:I, s:I, s:I, s:s?, s:I, s:o, s:O}", "lines", (json_int_t)sample->lines_count,
             "skipped", (json_int_t)sample->skipped_count, "keys", (json_int_t)sample->count,
-            "placement", !has_best ? NULL : RF_PLACEMENT_SPEC_TEXT(result->best.spec), "agree",
+            "placement", !has_best ? nullptr : RF_PLACEMENT_SPEC_TEXT(result->best.spec), "agree",
             (json_int_t)result->agree_count, "ties",
             has_best ? json_incref(result->ties) : json_array(), "commands", commands));
     } else {
@@ -559,10 +560,10 @@ static int report(const struct cli_options *options, const struct sample *sample
     if (!agrees) {
         return fail_to_agree(sample, result, shortage);
     }
-    if (doubt != NULL) {
+    if (doubt != nullptr) {
         return rf_cli_fail(-EIO, "import: %s", doubt);
     }
-    return shortage != NULL
+    return shortage != nullptr
                ? rf_cli_fail(-EIO,
                              "import: the sample is too small to tell the placements apart:%s",
                              shortage)
@@ -576,12 +577,12 @@ static int parse_search(const struct cli_options *options, struct search *search
     struct rf_error err;
     *search = (struct search){.list = options->servers,
                               .first = RF_PLACEMENT_SPEC(RF_PLACEMENT_V2),
-                              .is_only_first = placement != NULL};
-    if (placement != NULL && rf_placement_spec_parse(placement, &search->first, &err) < 0) {
+                              .is_only_first = placement != nullptr};
+    if (placement != nullptr && rf_placement_spec_parse(placement, &search->first, &err) < 0) {
         return rf_cli_fail(err.code, "%s", err.text);
     }
     struct rf_placement_spec stated = search->first;
-    if (tag != NULL) {
+    if (tag != nullptr) {
         const bool is_none = strcmp(tag, "none") == 0;
         if (rf_placement_spec_parse(is_none ? "ketama" : CLI_TEXT("ketama:tag=%s", tag), &stated,
                                     &err) < 0) {
@@ -590,7 +591,8 @@ static int parse_search(const struct cli_options *options, struct search *search
                                "single quotes, such as '{}' or '$$'",
                                RF_QUOTED(tag));
         }
-        const bool takes_tag = placement == NULL || search->first.placement == RF_PLACEMENT_KETAMA;
+        const bool takes_tag =
+            placement == nullptr || search->first.placement == RF_PLACEMENT_KETAMA;
         if (!has_tag(search->first, stated.hash_tag) &&
             !(takes_tag && has_tag(search->first, ""))) {
             return rf_cli_fail(-EINVAL, "-hash-tag %s contradicts -placement %s; leave one out",
@@ -598,7 +600,7 @@ static int parse_search(const struct cli_options *options, struct search *search
         }
     }
     /* A placement without a tag does not state that there is none: its user may not have looked. */
-    search->is_tag_stated = tag != NULL || !has_tag(stated, "");
+    search->is_tag_stated = tag != nullptr || !has_tag(stated, "");
     memcpy(search->tag, stated.hash_tag, sizeof(stated.hash_tag));
     return CLI_OK;
 }
@@ -609,11 +611,11 @@ int rf_cli_import(const struct cli_options *options)
     static struct result result;
     struct search search;
     struct rf_error err;
-    if (options->servers == NULL) {
+    if (options->servers == nullptr) {
         return rf_cli_fail(-EINVAL, "import: -servers is missing; see regfast import --help");
     }
     const char *group = options->registration.group;
-    if (group != NULL && (strlen(group) >= REGFAST_NAME_SIZE || !rf_text_is_printable(group))) {
+    if (group != nullptr && (strlen(group) >= REGFAST_NAME_SIZE || !rf_text_is_printable(group))) {
         return rf_cli_fail(-EINVAL, "-group %s: expected at most %d printable bytes",
                            RF_QUOTED(group), REGFAST_NAME_SIZE - 1);
     }
@@ -635,7 +637,7 @@ int rf_cli_import(const struct cli_options *options)
     /* The first search drops a wrong placement at its first miss, so it takes almost no time. */
     result.agree_count = sample.count;
     try_placements(&sample, &search, &result);
-    if (result.ties == NULL) {
+    if (result.ties == nullptr) {
         result.agree_count = 0;
         try_placements(&sample, &search, &result);
     }

@@ -29,7 +29,7 @@ static uint32_t weight_max(enum rf_placement placement)
 static char *cut_last(char *text, char mark)
 {
     char *found = strrchr(text, mark);
-    if (found != NULL) {
+    if (found != nullptr) {
         *found++ = '\0';
     }
     return found;
@@ -54,10 +54,11 @@ static bool has_hash_key(const struct cli_servers *servers, const char *hash_key
 static long cut_number(char *text)
 {
     const char *colon = strrchr(text, ':');
-    if (colon == NULL || colon[1] == '\0' || colon[1 + strspn(colon + 1, "0123456789")] != '\0') {
+    if (colon == nullptr || colon[1] == '\0' ||
+        colon[1 + strspn(colon + 1, "0123456789")] != '\0') {
         return -1;
     }
-    return strtol(cut_last(text, ':'), NULL, 10);
+    return strtol(cut_last(text, ':'), nullptr, 10);
 }
 
 /*
@@ -76,7 +77,7 @@ static bool has_weight_after_colon(enum rf_placement placement, const char *entr
         return placement == RF_PLACEMENT_KETAMA && weight > 0;
     }
     const long port = cut_number(host);
-    if (host[0] != '[' && strchr(host, ':') != NULL) {
+    if (host[0] != '[' && strchr(host, ':') != nullptr) {
         return placement == RF_PLACEMENT_KETAMA && rf_host_is_ip(host) && port >= IPPORT_RESERVED &&
                weight < IPPORT_RESERVED;
     }
@@ -95,7 +96,7 @@ static int check_entry(enum rf_placement placement, const char *entry, struct rf
                             RF_QUOTED(entry));
     }
     const bool is_bracketed =
-        entry[0] == '[' && rf_ip_parse(entry + 1, strcspn(entry + 1, "]%"), (uint32_t[4]){0}) == 0;
+        entry[0] == '[' && rf_ip_parse(entry + 1, strcspn(entry + 1, "]%"), (uint32_t[4]){}) == 0;
     if (entry[0] == '\'' || is_bracketed || rf_text_is_padded(entry)) {
         return rf_error_set(err, -EINVAL,
                             "server %s has a quote, a bracket or an invisible character at one "
@@ -103,7 +104,7 @@ static int check_entry(enum rf_placement placement, const char *entry, struct rf
                             RF_QUOTED(entry));
     }
     for (size_t i = 0; i < sizeof(separators) / sizeof(separators[0]); i++) {
-        if (strstr(entry, separators[i]) != NULL) {
+        if (strstr(entry, separators[i]) != nullptr) {
             return rf_error_set(err, -EINVAL,
                                 "server %s contains %s; write each as SERVER[=WEIGHT][@HASH_KEY], "
                                 "with commas between them",
@@ -123,15 +124,16 @@ static int add_server(struct cli_servers *servers, char *id, struct rf_error *er
     const char *hash_key = cut_last(id, '@');
     const char *weight_text = cut_last(id, '=');
     uint64_t weight = rf_placement_is_by_id(placement) ? RF_REPLICAS_DEFAULT : 1;
-    if (weight_text != NULL && rf_options_parse_number("weight", weight_text, 0,
-                                                       weight_max(placement), &weight, err) < 0) {
+    if (weight_text != nullptr &&
+        rf_options_parse_number("weight", weight_text, 0, weight_max(placement), &weight, err) <
+            0) {
         return -EINVAL;
     }
-    if (weight_text == NULL && hash_key != NULL && strchr(hash_key, '=') != NULL) {
+    if (weight_text == nullptr && hash_key != nullptr && strchr(hash_key, '=') != nullptr) {
         return rf_error_set(err, -EINVAL, "server %s: write =WEIGHT before @HASH_KEY",
                             RF_QUOTED(id));
     }
-    if (!is_name(id) || (hash_key != NULL && !is_name(hash_key))) {
+    if (!is_name(id) || (hash_key != nullptr && !is_name(hash_key))) {
         return rf_error_set(err, -EINVAL, "server %s: name and hash key need 1..%d printable bytes",
                             RF_QUOTED(id), RF_NAME_SIZE_MAX);
     }
@@ -141,17 +143,17 @@ static int add_server(struct cli_servers *servers, char *id, struct rf_error *er
     const bool needs_number =
         (placement == RF_PLACEMENT_HAPROXY || placement == RF_PLACEMENT_HAPROXY_3_0) &&
         id[strspn(id, "0123456789")] != '\0';
-    if (hash_key == NULL && !needs_number) {
+    if (hash_key == nullptr && !needs_number) {
         hash_key = id;
     }
-    if (hash_key != NULL && has_hash_key(servers, hash_key)) {
+    if (hash_key != nullptr && has_hash_key(servers, hash_key)) {
         return rf_error_set(err, -EINVAL,
                             "server %s: another server has the hash key %s. List a name with "
                             "several addresses only once",
                             RF_QUOTED(id), RF_QUOTED(hash_key));
     }
     servers->members[servers->count++] =
-        (struct rf_weighted_member){id, hash_key, (uint32_t)weight, NULL, NULL};
+        (struct rf_weighted_member){id, hash_key, (uint32_t)weight, nullptr, nullptr};
     return 0;
 }
 
@@ -162,9 +164,9 @@ static void number_servers(struct cli_servers *servers)
     for (size_t i = 0; i < servers->count; i++) {
         do {
             (void)snprintf(servers->numbers[i], sizeof(servers->numbers[i]), "%zu", ++number);
-        } while (servers->members[i].hash_key == NULL &&
+        } while (servers->members[i].hash_key == nullptr &&
                  has_hash_key(servers, servers->numbers[i]));
-        if (servers->members[i].hash_key == NULL) {
+        if (servers->members[i].hash_key == nullptr) {
             servers->members[i].hash_key = servers->numbers[i];
         }
     }
@@ -192,7 +194,7 @@ int rf_cli_servers_init(struct cli_servers *servers, struct rf_placement_spec sp
     }
     number_servers(servers);
     code = rf_weighted_ring_init(spec, servers->members, servers->count, &servers->placed, err);
-    return code == 0 && servers->placed.ring == NULL
+    return code == 0 && servers->placed.ring == nullptr
                ? rf_error_set(err, -EINVAL, "all weights are 0; at least one must be positive")
                : code;
 }

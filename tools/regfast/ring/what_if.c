@@ -82,10 +82,11 @@ static int parse_weight(const char *option, const char *text, uint32_t *ret_weig
 static int add_added(struct plan *plan, const char *text)
 {
     const char *at = strrchr(text, '@');
-    const char *end = at != NULL ? at : text + strlen(text);
+    const char *end = at != nullptr ? at : text + strlen(text);
     const char *colon = memrchr(text, ':', (size_t)(end - text));
-    struct rf_weighted_member change = {.hash_key = at != NULL && at[1] != '\0' ? at + 1 : NULL};
-    if (colon != NULL) {
+    struct rf_weighted_member change = {.hash_key =
+                                            at != nullptr && at[1] != '\0' ? at + 1 : nullptr};
+    if (colon != nullptr) {
         char weight[REGFAST_NAME_SIZE];
         (void)snprintf(weight, sizeof(weight), "%.*s", (int)(end - colon - 1), colon + 1);
         int status = parse_weight("add", weight, &change.weight);
@@ -93,15 +94,15 @@ static int add_added(struct plan *plan, const char *text)
             return status;
         }
     }
-    return add_change(plan, "add", text, (size_t)((colon != NULL ? colon : end) - text), change);
+    return add_change(plan, "add", text, (size_t)((colon != nullptr ? colon : end) - text), change);
 }
 
 /* ID=N. */
 static int add_weighted(struct plan *plan, const char *text)
 {
     const char *equals = strrchr(text, '=');
-    struct rf_weighted_member change = {0};
-    if (equals == NULL) {
+    struct rf_weighted_member change = {};
+    if (equals == nullptr) {
         return fail_usage("weight", text, "expected ID=N");
     }
     int status = parse_weight("weight", equals + 1, &change.weight);
@@ -116,7 +117,7 @@ static int add_weighted(struct plan *plan, const char *text)
 static int check_present(const struct plan *plan, const char *id)
 {
     const struct regfast_member *member = rf_cli_ring_find(&plan->ring, id);
-    if (member == NULL) {
+    if (member == nullptr) {
         return rf_cli_fail(REGFAST_ENOTFOUND, "group '%s': no member '%s'", plan->ring.group, id);
     }
     if (!member->in_ring) {
@@ -132,13 +133,13 @@ static int check_present(const struct plan *plan, const char *id)
 static int check_absent(const struct plan *plan, struct rf_weighted_member *change)
 {
     const struct regfast_member *member = rf_cli_ring_find(&plan->ring, change->id);
-    if (member != NULL && member->in_ring) {
+    if (member != nullptr && member->in_ring) {
         return rf_cli_fail(
             -EEXIST,
             "group '%s': member '%s' is already in the ring; -weight %s=N changes its weight",
             plan->ring.group, change->id, change->id);
     }
-    if (change->weight == 0 && member != NULL) { /* it rejoins with its old weight */
+    if (change->weight == 0 && member != nullptr) { /* it rejoins with its old weight */
         change->weight = member->weight;
     }
     if (change->weight == 0) { /* it is new, or was draining */
@@ -152,17 +153,17 @@ static int check_hash_key(const struct plan *plan, struct rf_weighted_member *ch
 {
     const struct regfast_member *member = rf_cli_ring_find(&plan->ring, change->id);
     const char *placement = plan->ring.list->placement;
-    if (change->hash_key == NULL && member != NULL) {
+    if (change->hash_key == nullptr && member != nullptr) {
         change->hash_key = member->hash_key;
     }
     const bool is_by_id = rf_placement_is_by_id(plan->ring.spec.placement);
-    if (is_by_id && change->hash_key != NULL) {
+    if (is_by_id && change->hash_key != nullptr) {
         return rf_cli_fail(-EINVAL,
                            "what-if: placement %s hashes ids: leave out '@%s', or add a last @ if "
                            "it is a part of the id",
                            placement, change->hash_key);
     }
-    if (!is_by_id && change->hash_key == NULL) {
+    if (!is_by_id && change->hash_key == nullptr) {
         return rf_cli_fail(
             -EINVAL,
             "what-if: placement %s hashes a member's address or hash key: write -add %s@HASH_KEY",
@@ -179,7 +180,7 @@ static int read_changes(struct plan *plan, const struct cli_options *options)
     int status = CLI_OK;
     for (size_t i = 0; status == CLI_OK && i < removed->count; i++) {
         const char *text = removed->texts[i];
-        status = add_change(plan, "remove", text, strlen(text), (struct rf_weighted_member){0});
+        status = add_change(plan, "remove", text, strlen(text), (struct rf_weighted_member){});
     }
     for (size_t i = 0; status == CLI_OK && i < weighted->count; i++) {
         status = add_weighted(plan, weighted->texts[i]);
@@ -248,13 +249,13 @@ static bool is_known(const struct plan *plan, const char *id)
             return true;
         }
     }
-    return rf_cli_ring_find(&plan->ring, id) != NULL;
+    return rf_cli_ring_find(&plan->ring, id) != nullptr;
 }
 
 /* `id` is NULL for -unpin. */
 static int add_pin(struct plan *plan, const char *key, const char *id)
 {
-    const char *option = id != NULL ? "pin" : "unpin";
+    const char *option = id != nullptr ? "pin" : "unpin";
     if (plan->ring.spec.placement != RF_PLACEMENT_V2) {
         return rf_cli_fail(-EINVAL,
                            "what-if: -%s: group '%s' has the placement %s, but only v2 has pins",
@@ -263,7 +264,7 @@ static int add_pin(struct plan *plan, const char *key, const char *id)
     if (has_key(plan, key)) {
         return fail_usage(option, key, "this key is named twice");
     }
-    if (id != NULL && !is_known(plan, id)) {
+    if (id != nullptr && !is_known(plan, id)) {
         return rf_cli_fail(REGFAST_ENOTFOUND, "group '%s': no member '%s'", plan->ring.group, id);
     }
     plan->pins[plan->pins_count++] = (struct cli_pin){hash_of(plan, key), id};
@@ -280,7 +281,7 @@ static int read_keys(struct plan *plan, const struct cli_options *options)
     for (size_t i = 0; status == CLI_OK && i < options->pin.count; i++) {
         const char *text = options->pin.texts[i];
         const char *equals = strrchr(text, '=');
-        if (equals == NULL) {
+        if (equals == nullptr) {
             return fail_usage("pin", text, "expected KEY=ID");
         }
         /* The plan keeps the key also if it is refused. */
@@ -288,7 +289,7 @@ static int read_keys(struct plan *plan, const struct cli_options *options)
         status = add_pin(plan, plan->keys[plan->keys_count], equals + 1);
     }
     for (size_t i = 0; status == CLI_OK && i < options->unpin.count; i++) {
-        status = add_pin(plan, options->unpin.texts[i], NULL);
+        status = add_pin(plan, options->unpin.texts[i], nullptr);
     }
     for (size_t i = 0; status == CLI_OK && i < options->keys.count; i++) {
         if (!has_key(plan, options->keys.texts[i])) {
@@ -350,9 +351,10 @@ static void add_rows(struct plan *plan, bool is_after)
     for (size_t i = 0; i < count; i++) {
         const struct rf_weighted_member *member = &members[i];
         struct row wanted = {.id = member->id};
-        struct row *row =
-            known == 0 ? NULL : bsearch(&wanted, plan->rows, known, sizeof(wanted), compare_rows);
-        if (row == NULL) {
+        struct row *row = known == 0
+                              ? nullptr
+                              : bsearch(&wanted, plan->rows, known, sizeof(wanted), compare_rows);
+        if (row == nullptr) {
             row = &plan->rows[plan->rows_count++];
             *row = wanted;
         }
@@ -384,13 +386,13 @@ static unsigned __int128 sum_of(const struct plan *plan)
 
 static const char *id_of(const struct rf_ring *ring, uint16_t slot)
 {
-    return ring == NULL ? NULL : rf_ring_member(ring, slot)->id;
+    return ring == nullptr ? nullptr : rf_ring_member(ring, slot)->id;
 }
 
 static const char *id_or_none(const struct rf_ring *ring, uint16_t slot)
 {
     const char *id = id_of(ring, slot);
-    return id != NULL ? id : "(none)";
+    return id != nullptr ? id : "(none)";
 }
 
 static void print_moves(const struct plan *plan, size_t rows_max)
@@ -473,7 +475,7 @@ static void print_rows(struct plan *plan, size_t rows_max)
 /* Returns NULL if the ring is empty. */
 static const char *owner_of(const struct plan *plan, const struct rf_ring *ring, const char *key)
 {
-    return ring == NULL ? NULL : id_of(ring, rf_ring_owner(ring, hash_of(plan, key)));
+    return ring == nullptr ? nullptr : id_of(ring, rf_ring_owner(ring, hash_of(plan, key)));
 }
 
 static void print_keys(const struct plan *plan)
@@ -485,8 +487,8 @@ static void print_keys(const struct plan *plan)
         const char *before = owner_of(plan, plan->ring.placed.ring, plan->keys[i]);
         const char *after = owner_of(plan, plan->after.placed.ring, plan->keys[i]);
         rf_table_add(&table, "%s", plan->keys[i]);
-        rf_table_add(&table, "%s", before != NULL ? before : "(none)");
-        rf_table_add(&table, "%s", after != NULL ? after : "(none)");
+        rf_table_add(&table, "%s", before != nullptr ? before : "(none)");
+        rf_table_add(&table, "%s", after != nullptr ? after : "(none)");
     }
     (void)putchar('\n');
     rf_table_print(&table, stdout);
@@ -511,7 +513,7 @@ static int print_text(struct plan *plan, size_t rows_max)
 
 static json_t *json_id(const char *id)
 {
-    return id == NULL ? json_null() : rf_cli_json_name(id);
+    return id == nullptr ? json_null() : rf_cli_json_name(id);
 }
 
 static json_t *json_moves(const struct plan *plan)
@@ -532,7 +534,7 @@ static json_t *json_moves(const struct plan *plan)
 /* NULL if no key is followed. */
 static json_t *json_keys(const struct plan *plan)
 {
-    json_t *list = plan->keys_count > 0 ? json_array() : NULL;
+    json_t *list = plan->keys_count > 0 ? json_array() : nullptr;
     for (size_t i = 0; i < plan->keys_count; i++) {
         const char *key = plan->keys[i];
         (void)json_array_append_new(

@@ -56,40 +56,41 @@ int rf_directory_write(const char *dir, const char *name, mode_t mode, struct rf
 static int read_pem(const char *dir, const char *name, EVP_PKEY **ret_key, X509 **ret_certificate,
                     struct rf_error *err)
 {
-    struct rf_slice text = {0};
+    struct rf_slice text = {};
     const int code = rf_directory_read(dir, name, &text, err);
     if (code < 0) {
         return code;
     }
     BIO *bio = BIO_new_mem_buf(text.data, (int)text.size);
     const bool is_read =
-        bio != NULL &&
-        (ret_key != NULL ? PEM_read_bio_PrivateKey(bio, ret_key, NULL, NULL) != NULL
-                         : PEM_read_bio_X509(bio, ret_certificate, NULL, NULL) != NULL);
+        bio != nullptr &&
+        (ret_key != nullptr ? PEM_read_bio_PrivateKey(bio, ret_key, nullptr, nullptr) != nullptr
+                            : PEM_read_bio_X509(bio, ret_certificate, nullptr, nullptr) != nullptr);
     BIO_free(bio);
     rf_text_file_free(text);
     return is_read ? 0
                    : rf_error_set(err, -EBADMSG, "%s: not a %s in PEM format; restore the file",
                                   RF_DIRECTORY_PATH(dir, name),
-                                  ret_key != NULL ? "private key" : "certificate");
+                                  ret_key != nullptr ? "private key" : "certificate");
 }
 
 int rf_directory_read_pem(const char *dir, const char *key_name, const char *certificate_name,
                           struct rf_credential *ret_credential, struct rf_error *err)
 {
-    const int code = read_pem(dir, key_name, &ret_credential->key, NULL, err);
+    const int code = read_pem(dir, key_name, &ret_credential->key, nullptr, err);
     if (code < 0) {
         return code;
     }
-    return read_pem(dir, certificate_name, NULL, &ret_credential->certificate, err);
+    return read_pem(dir, certificate_name, nullptr, &ret_credential->certificate, err);
 }
 
 int rf_directory_write_pem(const char *dir, const char *name, mode_t mode, const EVP_PKEY *key,
                            const X509 *certificate, struct rf_error *err)
 {
     BIO *bio = BIO_new(BIO_s_secmem());
-    if (bio == NULL || (key != NULL ? PEM_write_bio_PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL)
-                                    : PEM_write_bio_X509(bio, certificate)) != 1) {
+    if (bio == nullptr ||
+        (key != nullptr ? PEM_write_bio_PrivateKey(bio, key, nullptr, nullptr, 0, nullptr, nullptr)
+                        : PEM_write_bio_X509(bio, certificate)) != 1) {
         BIO_free(bio);
         return rf_error_set(err, -ENOMEM, "out of memory");
     }

@@ -42,7 +42,7 @@ static void add_file(struct report *report, const char *dir, const char *name, c
 
 static void add_expiry(struct report *report, const X509 *certificate, const X509 *ca)
 {
-    struct tm end = {0};
+    struct tm end = {};
     (void)ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end);
     (void)strftime(report->expires, sizeof(report->expires), "%Y-%m-%d", &end);
     (void)fprintf(report->text, "The certificate expires on %s; %s.\n", report->expires,
@@ -122,7 +122,7 @@ static int write_init_files(const char *dir, const struct rf_credential *ca,
     int code = 0;
     for (size_t i = 0; code == 0 && i < sizeof(pem) / sizeof(pem[0]); i++) {
         code = rf_directory_write_pem(dir, init_files[i],
-                                      pem[i].key != NULL ? RF_MODE_SECRET : RF_MODE_PUBLIC,
+                                      pem[i].key != nullptr ? RF_MODE_SECRET : RF_MODE_PUBLIC,
                                       pem[i].key, pem[i].certificate, err);
     }
     if (code == 0) {
@@ -141,9 +141,9 @@ static int write_init_files(const char *dir, const struct rf_credential *ca,
 static int run_init(const struct cli_options *options, const char *dir, struct report *report,
                     struct rf_error *err)
 {
-    struct rf_credential ca = {0};
-    struct rf_credential server = {0};
-    GENERAL_NAMES *names = NULL;
+    struct rf_credential ca = {};
+    struct rf_credential server = {};
+    GENERAL_NAMES *names = nullptr;
     int code = rf_certificate_names(options->hosts, &names, err);
     if (code < 0) {
         goto done;
@@ -183,8 +183,8 @@ static void add_dropped_names(struct report *report, const GENERAL_NAMES *old_na
 {
     for (int i = 0; i < sk_GENERAL_NAME_num(old_names); i++) {
         GENERAL_NAME *name = sk_GENERAL_NAME_value(old_names, i);
-        STACK_OF(CONF_VALUE) *texts = i2v_GENERAL_NAME(NULL, name, NULL);
-        if (texts != NULL && !rf_certificate_names_have(names, name)) {
+        STACK_OF(CONF_VALUE) *texts = i2v_GENERAL_NAME(nullptr, name, nullptr);
+        if (texts != nullptr && !rf_certificate_names_have(names, name)) {
             const char *text = sk_CONF_VALUE_value(texts, 0)->value;
             (void)json_array_append_new(report->removed, rf_cli_json_name(text));
             (void)fprintf(report->text, "Dropped the name %s; to keep it, add it to -hosts.\n",
@@ -198,10 +198,10 @@ static void add_dropped_names(struct report *report, const GENERAL_NAMES *old_na
 static int run_renew(const struct cli_options *options, const char *dir, struct report *report,
                      struct rf_error *err)
 {
-    struct rf_credential ca = {0};
-    struct rf_credential server = {0};
-    GENERAL_NAMES *names = NULL;
-    GENERAL_NAMES *old_names = NULL;
+    struct rf_credential ca = {};
+    struct rf_credential server = {};
+    GENERAL_NAMES *names = nullptr;
+    GENERAL_NAMES *old_names = nullptr;
     int code = rf_directory_lock(dir, err);
     if (code < 0) {
         goto done;
@@ -214,11 +214,11 @@ static int run_renew(const struct cli_options *options, const char *dir, struct 
     if (code < 0) {
         goto done;
     }
-    old_names = X509_get_ext_d2i(server.certificate, NID_subject_alt_name, NULL, NULL);
-    if (options->hosts == NULL) {
-        names = X509_get_ext_d2i(server.certificate, NID_subject_alt_name, NULL, NULL);
+    old_names = X509_get_ext_d2i(server.certificate, NID_subject_alt_name, nullptr, nullptr);
+    if (options->hosts == nullptr) {
+        names = X509_get_ext_d2i(server.certificate, NID_subject_alt_name, nullptr, nullptr);
     }
-    if (names == NULL) {
+    if (names == nullptr) {
         code = rf_certificate_names(options->hosts, &names, err);
     }
     if (code < 0) {
@@ -228,7 +228,8 @@ static int run_renew(const struct cli_options *options, const char *dir, struct 
     if (code < 0) {
         goto done;
     }
-    code = rf_directory_write_pem(dir, RF_DIR_CERT, RF_MODE_REPLACE, NULL, server.certificate, err);
+    code =
+        rf_directory_write_pem(dir, RF_DIR_CERT, RF_MODE_REPLACE, nullptr, server.certificate, err);
     if (code < 0) {
         goto done;
     }
@@ -263,7 +264,7 @@ static int read_tokens(const char *dir, const char *name, struct rf_slice *ret_t
         return rf_error_prefix(err, -EBADMSG, "%s", RF_DIRECTORY_PATH(dir, RF_DIR_TOKENS));
     }
     const struct rf_token *token = rf_tokens_named(tokens, name);
-    *ret_line = token != NULL ? token->line : 0;
+    *ret_line = token != nullptr ? token->line : 0;
     rf_tokens_free(tokens);
     return 0;
 }
@@ -286,7 +287,7 @@ static int print_hash(FILE *line, const char *token, struct rf_error *err)
 {
     uint8_t hash[RF_TOKEN_HASH_SIZE];
     struct rf_token_hasher *hasher = rf_token_hasher_new();
-    const bool is_hashed = hasher != NULL && rf_token_hash(hasher, rf_slice_text(token), hash);
+    const bool is_hashed = hasher != nullptr && rf_token_hash(hasher, rf_slice_text(token), hash);
     rf_token_hasher_free(hasher);
     if (!is_hashed) {
         return rf_error_set(err, -ENOMEM, "out of memory");
@@ -307,7 +308,7 @@ static int format_line(char **words, int count, const char *token, char **ret_li
     FILE *line = RF_MUST(open_memstream(ret_line, &size));
     int code = 0;
     for (int i = 0; code == 0 && i < count; i++) {
-        if (words[i][0] == '\0' || words[i][0] == '#' || strpbrk(words[i], " \t\r\n") != NULL) {
+        if (words[i][0] == '\0' || words[i][0] == '#' || strpbrk(words[i], " \t\r\n") != nullptr) {
             code = rf_error_set(err, -EINVAL, "%s: expected one word, such as 'read:web-*'",
                                 RF_QUOTED(words[i]));
         }
@@ -329,7 +330,7 @@ static int format_line(char **words, int count, const char *token, char **ret_li
 static int add_token(const char *dir, const char *name, char *token, const char *line,
                      struct report *report, struct rf_error *err)
 {
-    struct rf_slice text = {0};
+    struct rf_slice text = {};
     unsigned number = 0;
     int code = read_tokens(dir, name, &text, &number, err);
     if (code == 0 && number != 0) {
@@ -363,7 +364,7 @@ static int run_token(const struct cli_options *options, const char *dir, struct 
 {
     const char *name = options->arguments[2];
     char token[RF_TOKEN_SIZE_MAX + 1] = "";
-    char *line = NULL;
+    char *line = nullptr;
     int code = rf_token_name_has_hash(name) ? rf_token_generate(token, err) : 0;
     if (code == 0) {
         code = format_line(options->arguments + 2, options->arguments_count - 2, token, &line, err);
@@ -384,7 +385,8 @@ static void add_grants(struct report *report, const char *line)
     char *words = RF_MUST(strndup(line, strcspn(line, "\n")));
     char *rest;
     (void)fprintf(report->text, "Removed %s with the grants:", strtok_r(words, " \t\r", &rest));
-    for (const char *word; (word = strtok_r(NULL, " \t\r", &rest)) != NULL && word[0] != '#';) {
+    for (const char *word;
+         (word = strtok_r(nullptr, " \t\r", &rest)) != nullptr && word[0] != '#';) {
         if (strncmp(word, "sha256:", strlen("sha256:")) != 0) {
             (void)json_array_append_new(report->removed, rf_cli_json_name(word));
             (void)fprintf(report->text, " %s", CLI_WORD(word));
@@ -398,7 +400,7 @@ static int run_revoke(const struct cli_options *options, const char *dir, struct
                       struct rf_error *err)
 {
     const char *name = options->arguments[2];
-    struct rf_slice text = {0};
+    struct rf_slice text = {};
     unsigned number = 0;
     int code = read_tokens(dir, name, &text, &number, err);
     if (code == 0 && number == 0) {
@@ -445,9 +447,9 @@ static const struct operation {
 
 static int run(const struct operation *operation, const struct cli_options *options)
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t size;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     struct report report = {.files = json_array(),
                             .removed = json_array(),
                             .text = RF_MUST(open_memstream(&text, &size))};
@@ -459,7 +461,7 @@ static int run(const struct operation *operation, const struct cli_options *opti
     } else if (options->json) {
         status = rf_cli_print_json(json_pack("{s:O,s:O,s:s*}", "files", report.files, "removed",
                                              report.removed, "expires",
-                                             report.expires[0] != '\0' ? report.expires : NULL));
+                                             report.expires[0] != '\0' ? report.expires : nullptr));
     } else {
         rf_cli_print("%s", text);
     }
@@ -482,7 +484,7 @@ int rf_cli_secure(const struct cli_options *options)
             return rf_cli_fail(-EINVAL, "secure %s: expected %s; see regfast secure --help",
                                operation->name, operation->arguments);
         }
-        if (!operation->issues_certificate && (options->hosts != NULL || options->days != 0)) {
+        if (!operation->issues_certificate && (options->hosts != nullptr || options->days != 0)) {
             return rf_cli_fail(-EINVAL, "secure %s: -hosts and -days are for init and renew",
                                operation->name);
         }

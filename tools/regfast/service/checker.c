@@ -77,8 +77,8 @@ void rf_cli_checker_follow(struct cli_checker *checker, const char *addr)
     struct rf_address addresses[1 + RF_CHECK_ADDRESSES_MAX];
     struct rf_host_port advertised;
     if (checker->network.phase != RF_CHECK_IDLE ||
-        rf_host_port_parse(addr, 0, &advertised, NULL) < 0 || rf_host_is_any(advertised.host) ||
-        rf_host_port_resolve(&advertised, addresses, 1, NULL) < 0) {
+        rf_host_port_parse(addr, 0, &advertised, nullptr) < 0 || rf_host_is_any(advertised.host) ||
+        rf_host_port_resolve(&advertised, addresses, 1, nullptr) < 0) {
         return;
     }
     size_t count = 1;
@@ -138,8 +138,8 @@ static void step_command(struct cli_checker *checker, uint64_t now_ns)
     }
     /* A command in uninterruptible sleep survives SIGKILL. Do not let such processes pile up. */
     if (checker->phase == CLI_COMMAND_DUE && !tree->is_any_running) {
-        const char *argv[] = {SHELL, "-c", checker->command, NULL};
-        rf_cli_process_tree_start(tree, (char *const *)argv, NULL);
+        const char *argv[] = {SHELL, "-c", checker->command, nullptr};
+        rf_cli_process_tree_start(tree, (char *const *)argv, nullptr);
         checker->phase = CLI_COMMAND_STARTED;
     }
 }

@@ -85,7 +85,7 @@ static bool read_info(const struct nlmsghdr *message, struct tcp_info *ret_info)
 
 static bool is_probe(const struct nlmsghdr *message)
 {
-    struct tcp_info info = {0};
+    struct tcp_info info = {};
     if (!read_info(message, &info) || info.tcpi_data_segs_in > 0) {
         return false;
     }

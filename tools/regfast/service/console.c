@@ -28,7 +28,7 @@ int rf_cli_console_open(struct cli_console *console, sigset_t signals, bool has_
 {
     (void)signal(SIGCHLD, SIG_DFL);     /* an inherited SIG_IGN would discard exit codes */
     (void)sigaddset(&signals, SIGCHLD); /* these calls cannot fail for valid signals */
-    (void)sigprocmask(SIG_BLOCK, &signals, NULL);
+    (void)sigprocmask(SIG_BLOCK, &signals, nullptr);
     console->signal_fd = signalfd(-1, &signals, SFD_NONBLOCK | SFD_CLOEXEC);
     if (console->signal_fd < 0) {
         return rf_error_set(err, -errno, "cannot create a signalfd: %s", strerror(errno));
@@ -36,7 +36,7 @@ int rf_cli_console_open(struct cli_console *console, sigset_t signals, bool has_
     int code = rf_async_log_start(STDERR_FILENO, &console->err, err);
     console->out = console->err;
     open_console = *console;
-    regfast_set_log(code == 0 ? log_library_line : NULL);
+    regfast_set_log(code == 0 ? log_library_line : nullptr);
     if (code != 0 || !has_stdout) {
         return code;
     }
@@ -64,11 +64,11 @@ int rf_cli_console_wait(const struct cli_console *console, const struct pollfd *
     const struct timespec time =
         rf_clock_timespec(deadline_ns - rf_earlier(deadline_ns, rf_clock_ns()));
     struct signalfd_siginfo info;
-    if (ppoll(all, 1 + count, &time, NULL) <= 0 ||
+    if (ppoll(all, 1 + count, &time, nullptr) <= 0 ||
         read(console->signal_fd, &info, sizeof(info)) != sizeof(info)) {
         return 0;
     }
-    while (waitpid(-1, NULL, WNOHANG) > 0) {
+    while (waitpid(-1, nullptr, WNOHANG) > 0) {
     }
     return info.ssi_signo == SIGCHLD ? 0 : (int)info.ssi_signo;
 }

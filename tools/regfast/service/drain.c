@@ -54,7 +54,7 @@ struct cli_drain rf_cli_drain_start(const struct cli_member *member, const struc
 static bool update_idle_time(struct cli_drain *drain)
 {
     struct regfast_registration *registration = drain->member->registration;
-    drain->has_left_ring |= registration == NULL || rf_registration_is_published(registration);
+    drain->has_left_ring |= registration == nullptr || rf_registration_is_published(registration);
     if (!drain->has_left_ring) {
         return false;
     }

@@ -16,7 +16,7 @@ static void print_joined(const struct cli_member *member)
 {
     const struct regfast_register_options *options = &member->options;
     const char *addr = regfast_registration_addr(member->registration);
-    char *text = NULL;
+    char *text = nullptr;
     if (member->prints_json) {
         json_t *document = json_pack("{s:b, s:o, s:o, s:o}", "joined", 1, "group",
                                      rf_cli_json_name(options->group), "id",
@@ -70,7 +70,7 @@ static int follow_join(struct cli_member *member, uint64_t now_ns, char error[RE
     }
     if ((code == -EEXIST || is_revoked || is_lost) && member->has_joined) {
         member->has_joined = false;
-        member->reminder = (struct cli_reminder){0};
+        member->reminder = (struct cli_reminder){};
     }
     if (code == 0 && !member->has_joined) {
         member->has_joined = true;
@@ -117,15 +117,16 @@ int rf_cli_member_step(struct cli_member *member, char error[REGFAST_ERROR_SIZE]
 {
     const uint64_t now_ns = rf_clock_ns();
     const struct rf_health *health = &member->checker.health;
-    if (member->registration != NULL && member->checker.candidates.count > 0) {
-        (void)regfast_registration_wait(member->registration, 0, NULL, 0); /* updates the address */
+    if (member->registration != nullptr && member->checker.candidates.count > 0) {
+        (void)regfast_registration_wait(member->registration, 0, nullptr,
+                                        0); /* updates the address */
         rf_cli_checker_follow(&member->checker, regfast_registration_addr(member->registration));
     }
     rf_cli_checker_step(&member->checker, now_ns);
     member->deadline_ns = rf_earlier(member->checker.deadline_ns,
                                      now_ns + (member->has_joined ? RF_S : JOIN_POLL_MS * RF_MS));
     int code = 0;
-    if (member->registration == NULL) {
+    if (member->registration == nullptr) {
         if (!health->has_passed && !health->is_failing) {
             return 0;
         }

@@ -17,11 +17,11 @@ static struct rf_address own_address(const char *host, const char *registries)
 {
     const char *peers[REGISTRIES_MAX];
     char *copy = strdup(registries);
-    const int count = copy == NULL ? 0 : rf_entries_split(copy, REGISTRIES_MAX, peers, NULL);
+    const int count = copy == nullptr ? 0 : rf_entries_split(copy, REGISTRIES_MAX, peers, nullptr);
     const struct rf_address peer = rf_first_peer(peers, count > 0 ? (size_t)count : 0);
     free(copy);
     struct rf_address own;
-    if (rf_own_address(&peer, strchr(host, ':') == NULL, &own) == RF_OWN_LOOPBACK) {
+    if (rf_own_address(&peer, strchr(host, ':') == nullptr, &own) == RF_OWN_LOOPBACK) {
         (void)rf_own_address(&peer, false, &own);
     }
     return own;
@@ -67,7 +67,7 @@ void rf_cli_port_limit_loopback(struct cli_port *port, const char *registries)
 {
     char *first = rf_asprintf("%.*s", (int)strcspn(registries, ","), registries);
     struct rf_host_port registry;
-    const int code = rf_host_port_parse(first, CLI_PORT_DEFAULT, &registry, NULL);
+    const int code = rf_host_port_parse(first, CLI_PORT_DEFAULT, &registry, nullptr);
     free(first);
     if (!rf_entry_is_loopback(registries) || (code == 0 && rf_port_is_public(registry.port))) {
         port->count -= 2;
@@ -77,7 +77,7 @@ void rf_cli_port_limit_loopback(struct cli_port *port, const char *registries)
 bool rf_cli_port_decides_host(const struct rf_host_port *endpoint, const char *addr)
 {
     struct rf_host_port given;
-    return rf_host_port_parse(addr, 0, &given, NULL) == 0 && rf_host_is_any(given.host) &&
+    return rf_host_port_parse(addr, 0, &given, nullptr) == 0 && rf_host_is_any(given.host) &&
            rf_host_is_any(endpoint->host) && endpoint->port == given.port;
 }
 
@@ -86,7 +86,7 @@ static struct rf_health try_connection(const struct rf_address *address)
 {
     const struct rf_check_target target = {.kind = RF_CHECK_TCP, .address.port = address->port};
     struct rf_check check;
-    rf_check_init(&check, &target, &(struct rf_check_settings){0});
+    rf_check_init(&check, &target, &(struct rf_check_settings){});
     rf_check_set_addresses(&check, address, 1);
     (void)rf_check_step(&check, 0);
     struct pollfd fd = rf_check_pollfd(&check);
@@ -104,7 +104,7 @@ const struct rf_address *rf_cli_port_probe(const struct cli_port *port)
             return &port->addresses[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool rf_cli_port_is_closed(const struct cli_port *port)

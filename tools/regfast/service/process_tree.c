@@ -62,7 +62,7 @@ static pid_t fork_subreaper(char *const *argv, struct cli_systemd *systemd, int 
         rf_cli_subreaper_run(argv, systemd, self, report_fd);
     }
     const int error = errno;
-    (void)sigprocmask(SIG_SETMASK, &before, NULL);
+    (void)sigprocmask(SIG_SETMASK, &before, nullptr);
     return subreaper < 0 ? -error : subreaper;
 }
 
@@ -99,7 +99,7 @@ void rf_cli_process_tree_update(struct cli_process_tree *tree)
     ssize_t size;
     while (tree->is_any_running && (size = read(tree->report_fd, &report, sizeof(report))) >= 0) {
         if (size == 0) {
-            (void)waitpid(tree->subreaper, NULL, 0); /* it is exiting, or already reaped */
+            (void)waitpid(tree->subreaper, nullptr, 0); /* it is exiting, or already reaped */
             stop_listening(tree);
         } else if (report.kind == CLI_REPORT_NOT_STARTED) {
             note_failure(tree, report.value);

@@ -20,13 +20,13 @@ static int check_required(const struct cli_options *options)
                     {"id", options->registration.id},
                     {"addr", options->registration.addr}};
     for (size_t i = 0; i < sizeof(required) / sizeof(required[0]); i++) {
-        if (required[i].value == NULL) {
+        if (required[i].value == nullptr) {
             return rf_cli_fail(-EINVAL, "register: -%s is missing; see regfast register --help",
                                required[i].name);
         }
     }
     /* No default is safe: tcp fails for a UDP service, and none leaves a dead one its keys. */
-    if (options->check == NULL) {
+    if (options->check == nullptr) {
         return rf_cli_fail(-EINVAL,
                            "register: -check is missing; write -check tcp, or -check with a URL or "
                            "a command, or -check none if a stopped service may keep its keys");
@@ -43,16 +43,16 @@ static int stay_registered(struct cli_member *member, const sigset_t *signals)
         const struct pollfd fd = rf_cli_checker_pollfd(&member->checker);
         if (rf_cli_console_wait(member->console, &fd, 1, member->deadline_ns) != 0) {
             const struct timespec moment = rf_clock_timespec(CLI_SAME_SIGNAL_MS * RF_MS);
-            (void)sigtimedwait(signals, NULL, &moment);
+            (void)sigtimedwait(signals, nullptr, &moment);
             break;
         }
     }
     rf_cli_checker_stop(&member->checker);
-    (void)sigprocmask(SIG_UNBLOCK, signals, NULL); /* a second signal terminates the process */
+    (void)sigprocmask(SIG_UNBLOCK, signals, nullptr); /* a second signal terminates the process */
     if (code == 0) {
         return CLI_OK;
     }
-    return member->registration == NULL
+    return member->registration == nullptr
                ? rf_cli_fail(code, "%s", error)
                : rf_cli_fail(code, "register '%s': %s", member->options.id, error);
 }
@@ -60,14 +60,14 @@ static int stay_registered(struct cli_member *member, const sigset_t *signals)
 /* Returns an exit code. */
 static int leave(struct cli_member *member, uint32_t drain_ms)
 {
-    if (member->registration == NULL) {
+    if (member->registration == nullptr) {
         return CLI_OK;
     }
     int code = drain_ms > 0 ? regfast_drain_and_leave(member->registration, drain_ms,
-                                                      LEAVE_TIMEOUT_MS, NULL, 0)
-                            : regfast_leave(member->registration, LEAVE_TIMEOUT_MS, NULL, 0);
+                                                      LEAVE_TIMEOUT_MS, nullptr, 0)
+                            : regfast_leave(member->registration, LEAVE_TIMEOUT_MS, nullptr, 0);
     regfast_registration_free(member->registration);
-    member->registration = NULL;
+    member->registration = nullptr;
     rf_cli_console_flush(member->console);
     if (code < 0) {
         const char *nobody =
@@ -84,10 +84,10 @@ static int leave_when_idle(struct cli_member *member, const struct cli_port *por
                            const struct cli_options *options, const sigset_t *signals)
 {
     int status = CLI_OK;
-    if (regfast_set_weight(member->registration, 0, NULL, 0) < 0) {
+    if (regfast_set_weight(member->registration, 0, nullptr, 0) < 0) {
         status = leave(member, 0); /* A Go registry does not support weight 0. */
     }
-    (void)sigprocmask(SIG_BLOCK, signals, NULL);
+    (void)sigprocmask(SIG_BLOCK, signals, nullptr);
     struct cli_drain drain = rf_cli_drain_start(member, port, options);
     while (rf_cli_drain_step(&drain)) {
         const struct pollfd none = {.fd = -1};
@@ -97,7 +97,7 @@ static int leave_when_idle(struct cli_member *member, const struct cli_port *por
         }
     }
     rf_cli_console_flush(member->console);
-    (void)sigprocmask(SIG_UNBLOCK, signals, NULL);
+    (void)sigprocmask(SIG_UNBLOCK, signals, nullptr);
     return status != CLI_OK ? status : leave(member, 0);
 }
 
@@ -116,20 +116,20 @@ int rf_cli_register(const struct cli_options *options)
     struct cli_member member = {
         .console = &console, .options = options->registration, .prints_json = options->json};
     struct rf_host_port service;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (rf_cli_drain_check_usage(options, &err) < 0 ||
         rf_host_port_parse(options->registration.addr, 0, &service, &err) < 0 ||
         rf_cli_checker_init(&member.checker, options, &service, &err) < 0 ||
         rf_cli_console_open(&console, signals, true, &err) < 0) {
         return rf_cli_fail(err.code, "%s", err.text);
     }
-    struct cli_port port = {0};
+    struct cli_port port = {};
     if (options->idle_ms > 0 &&
         rf_cli_port_find(&service, options->registration.registries, &port, &err) < 0) {
         return rf_cli_fail(err.code, "-idle: %s", err.text);
     }
     status = stay_registered(&member, &signals);
-    if (status == CLI_OK && options->idle_ms > 0 && member.registration != NULL) {
+    if (status == CLI_OK && options->idle_ms > 0 && member.registration != nullptr) {
         return leave_when_idle(&member, &port, options, &signals);
     }
     const int leave_status = leave(&member, status == CLI_OK ? options->drain_ms : 0);

@@ -14,7 +14,7 @@ enum { DRAIN_MS = 2000 }; /* twice the time that clients need to see a change */
 
 static int check_usage(const struct cli_options *options, struct rf_error *err)
 {
-    if (options->registration.group == NULL) {
+    if (options->registration.group == nullptr) {
         return rf_error_set(err, -EINVAL, "-group is missing; see regfast run --help");
     }
     /* Without "--", a --port meant for the program would be taken as ours. */
@@ -22,7 +22,7 @@ static int check_usage(const struct cli_options *options, struct rf_error *err)
         return rf_error_set(err, -EINVAL, "write -- before the program %s",
                             RF_QUOTED(options->arguments[0]));
     }
-    if (options->port == 0 && options->registration.addr == NULL) {
+    if (options->port == 0 && options->registration.addr == nullptr) {
         return rf_error_set(err, -EINVAL, "-port is missing; see regfast run --help");
     }
     return 0;
@@ -41,7 +41,7 @@ static int parse_signal(const char *text)
     const bool is_realtime = strncasecmp(name, "RTMIN+", 6) == 0;
     uint64_t parsed = 0;
     const int number =
-        rf_options_parse_number("", is_realtime ? name + 6 : text, 0, NSIG, &parsed, NULL) == 0
+        rf_options_parse_number("", is_realtime ? name + 6 : text, 0, NSIG, &parsed, nullptr) == 0
             ? (int)parsed + (is_realtime ? SIGRTMIN : 0)
             : 0;
     for (size_t i = 0; i < sizeof(signals) / sizeof(signals[0]); i++) {
@@ -55,7 +55,7 @@ static int parse_signal(const char *text)
 static int set_stop_signal(struct cli_run_config *config, struct rf_error *err)
 {
     const char *text = config->options.stop_signal;
-    if (text != NULL && (config->stop_signal = parse_signal(text)) == 0) {
+    if (text != nullptr && (config->stop_signal = parse_signal(text)) == 0) {
         return rf_error_set(err, -EINVAL,
                             "-stop-signal %s: expected HUP, INT, QUIT, USR1, USR2, TERM, WINCH, "
                             "PWR or RTMIN+N",
@@ -69,7 +69,7 @@ static int set_identity(struct cli_run_config *config, struct rf_error *err)
 {
     struct regfast_register_options *registration = &config->options.registration;
     const uint16_t port = (uint16_t)config->options.port;
-    if (registration->addr == NULL) {
+    if (registration->addr == nullptr) {
         (void)snprintf(config->addr, sizeof(config->addr), ":%u", port);
         registration->addr = config->addr;
     }
@@ -78,7 +78,7 @@ static int set_identity(struct cli_run_config *config, struct rf_error *err)
     if (code < 0) {
         return code;
     }
-    if (registration->id == NULL) {
+    if (registration->id == nullptr) {
         char host[HOST_NAME_MAX + 1] = "";
         (void)gethostname(host, sizeof(host));
         (void)snprintf(config->id, sizeof(config->id), "%s-%u", host, announced.port);
@@ -104,8 +104,8 @@ int rf_cli_run_config_init(struct cli_run_config *config, const struct cli_optio
 {
     *config = (struct cli_run_config){.options = *options};
     struct cli_options *own = &config->options;
-    own->arguments[own->arguments_count] = NULL; /* a slice of main's argv, so there is space */
-    own->check = own->check != NULL ? own->check : "tcp";
+    own->arguments[own->arguments_count] = nullptr; /* a slice of main's argv, so there is space */
+    own->check = own->check != nullptr ? own->check : "tcp";
     own->drain_ms = own->has_drain ? own->drain_ms : DRAIN_MS;
     int code = rf_cli_drain_check_usage(own, err);
     if (code < 0) {

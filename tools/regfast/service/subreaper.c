@@ -43,10 +43,10 @@ static void tie_to_parent(pid_t parent, int signal_number)
 
 _Noreturn static void exec_program(char *const *argv, struct cli_systemd *systemd, int report_fd)
 {
-    if (systemd != NULL) {
+    if (systemd != nullptr) {
         rf_cli_systemd_pass_on(systemd);
     }
-    const int null_fd = systemd == NULL ? open("/dev/null", O_RDWR | O_CLOEXEC) : -1;
+    const int null_fd = systemd == nullptr ? open("/dev/null", O_RDWR | O_CLOEXEC) : -1;
     for (int fd = STDIN_FILENO; null_fd >= 0 && fd <= STDERR_FILENO; fd++) {
         (void)dup2(null_fd, fd);
     }
@@ -55,7 +55,7 @@ _Noreturn static void exec_program(char *const *argv, struct cli_systemd *system
     (void)signal(SIGQUIT, SIG_DFL);
     sigset_t none;
     (void)sigemptyset(&none);
-    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    (void)sigprocmask(SIG_SETMASK, &none, nullptr);
     (void)execvp(argv[0], argv);
     fail_to_start(report_fd);
 }
@@ -85,7 +85,7 @@ static pid_t only_child(void)
     read_children(text);
     char *at = text;
     const pid_t child = (pid_t)strtol(at, &at, 10);
-    return child > 0 && strtol(at, NULL, 10) == 0 && is_child(child) ? child : 0;
+    return child > 0 && strtol(at, nullptr, 10) == 0 && is_child(child) ? child : 0;
 }
 
 /* Signals each child or, with `signals_groups`, the process groups that daemons have created. */

@@ -28,7 +28,8 @@ static int number_in(const char *variable)
 {
     const char *text = getenv(variable);
     uint64_t number = 0;
-    return text != NULL && rf_options_parse_number(variable, text, 0, INT_MAX, &number, NULL) == 0
+    return text != nullptr &&
+                   rf_options_parse_number(variable, text, 0, INT_MAX, &number, nullptr) == 0
                ? (int)number
                : 0;
 }
@@ -76,7 +77,7 @@ static int open_relay(struct cli_systemd *systemd, const char *path, struct rf_e
 static void replace(char **environment, char *variable)
 {
     const size_t size = strcspn(variable, "=") + 1;
-    for (; *environment != NULL; environment++) {
+    for (; *environment != nullptr; environment++) {
         *environment = strncmp(*environment, variable, size) == 0 ? variable : *environment;
     }
 }
@@ -87,7 +88,7 @@ int rf_cli_systemd_init(struct cli_systemd *systemd, struct rf_error *err)
         .notify_fd = -1, .listen_pid = "LISTEN_PID=", .watchdog_pid = "WATCHDOG_PID="};
     (void)unsetenv("LISTEN_PIDFDID"); /* optional, and it names this process */
     size_t count = 0;
-    while (environ[count] != NULL) {
+    while (environ[count] != nullptr) {
         count++;
     }
     systemd->environment = rf_alloc((count + 1) * sizeof(environ[0]));
@@ -101,7 +102,7 @@ int rf_cli_systemd_init(struct cli_systemd *systemd, struct rf_error *err)
         replace(systemd->environment, systemd->watchdog_pid);
     }
     const char *path = getenv("NOTIFY_SOCKET");
-    if (code == 0 && path != NULL && (path[0] == '/' || path[0] == '@') &&
+    if (code == 0 && path != nullptr && (path[0] == '/' || path[0] == '@') &&
         strlen(path) < sizeof(systemd->manager.sun_path) &&
         (code = open_relay(systemd, path, err)) == 0) {
         replace(systemd->environment, systemd->notify_socket);
@@ -139,7 +140,8 @@ static pid_t parent_of(pid_t pid)
     (void)close(fd);
     text[size > 0 ? size : 0] = '\0';
     const char *name_end = strrchr(text, ')'); /* followed by the state and the parent */
-    return name_end != NULL && strlen(name_end) > 4 ? (pid_t)strtol(name_end + 4, NULL, 10) : 0;
+    return name_end != nullptr && strlen(name_end) > 4 ? (pid_t)strtol(name_end + 4, nullptr, 10)
+                                                       : 0;
 }
 
 /* Any process can send to an abstract address. A server may have changed its user. */
@@ -159,7 +161,7 @@ static size_t remove_main_pid(char *text, size_t size)
     char *to = text;
     for (const char *line = text, *end = text + size; line < end;) {
         const char *newline = memchr(line, '\n', (size_t)(end - line));
-        const size_t line_size = (size_t)((newline != NULL ? newline + 1 : end) - line);
+        const size_t line_size = (size_t)((newline != nullptr ? newline + 1 : end) - line);
         if (line_size < strlen(name) || memcmp(line, name, strlen(name)) != 0) {
             to = (char *)memmove(to, line, line_size) + line_size;
         }
@@ -171,7 +173,7 @@ static size_t remove_main_pid(char *text, size_t size)
 static struct cmsghdr *find_control(struct msghdr *message, int type)
 {
     struct cmsghdr *at = CMSG_FIRSTHDR(message);
-    while (at != NULL && at->cmsg_type != type) {
+    while (at != nullptr && at->cmsg_type != type) {
         at = CMSG_NXTHDR(message, at);
     }
     return at;
@@ -179,7 +181,7 @@ static struct cmsghdr *find_control(struct msghdr *message, int type)
 
 static void close_fds(const struct cmsghdr *fds)
 {
-    for (size_t at = 0; fds != NULL && CMSG_LEN(at) < fds->cmsg_len; at += sizeof(int)) {
+    for (size_t at = 0; fds != nullptr && CMSG_LEN(at) < fds->cmsg_len; at += sizeof(int)) {
         int fd;
         memcpy(&fd, CMSG_DATA(fds) + at, sizeof(fd));
         (void)close(fd);
@@ -206,7 +208,7 @@ void rf_cli_systemd_relay(const struct cli_systemd *systemd)
     }
     struct ucred sender = {.uid = (uid_t)-1};
     const struct cmsghdr *credentials = find_control(&in, SCM_CREDENTIALS);
-    if (credentials != NULL) {
+    if (credentials != nullptr) {
         memcpy(&sender, CMSG_DATA(credentials), sizeof(sender));
     }
     struct cmsghdr *fds = find_control(&in, SCM_RIGHTS);
@@ -217,7 +219,7 @@ void rf_cli_systemd_relay(const struct cli_systemd *systemd)
                                .msg_iov = &payload,
                                .msg_iovlen = 1,
                                .msg_control = fds,
-                               .msg_controllen = fds != NULL ? fds->cmsg_len : 0};
+                               .msg_controllen = fds != nullptr ? fds->cmsg_len : 0};
     if (payload.iov_len > 0 && (in.msg_flags & MSG_TRUNC) == 0 && is_trusted(sender)) {
         (void)sendmsg(systemd->notify_fd, &out, MSG_NOSIGNAL); /* the manager has its timeouts */
     }

@@ -61,16 +61,16 @@ static void *run(void *context)
     struct rf_admin *admin = context;
     while (rf_loop_continues(&admin->loop)) {
         struct rf_pending_write *pending = take_next(admin);
-        if (pending != NULL) {
+        if (pending != nullptr) {
             if (!rf_pending_write_is_abandoned(pending)) {
                 execute(admin, pending);
             }
             rf_pending_write_complete(pending);
         } else {
-            rf_loop_wait(&admin->loop, &(struct pollfd){0}, 1, UINT64_MAX);
+            rf_loop_wait(&admin->loop, &(struct pollfd){}, 1, UINT64_MAX);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int rf_admin_new(const char *path, const struct rf_log *log, struct rf_admin **ret_admin,
@@ -113,12 +113,12 @@ int rf_admin_start(struct rf_admin *admin, struct rf_gossip *gossip, struct rf_l
 
 void rf_admin_free(struct rf_admin *admin)
 {
-    if (admin == NULL) {
+    if (admin == nullptr) {
         return;
     }
     rf_unix_listener_close(&admin->listener);
     rf_loop_stop(&admin->loop);
-    for (struct rf_pending_write *pending; (pending = take_next(admin)) != NULL;) {
+    for (struct rf_pending_write *pending; (pending = take_next(admin)) != nullptr;) {
         (void)rf_error_set(&pending->result, -ESHUTDOWN, "this registry is shutting down");
         rf_pending_write_complete(pending);
     }

@@ -20,8 +20,8 @@ static int count_registries(struct rf_gossip *gossip, const char *name)
     for (size_t i = 0; i < nodes->count; i++) {
         const struct rf_gossip_member *node = &nodes->items[i];
         count += (node->state == RF_MEMBER_ALIVE || node->state == RF_MEMBER_FAILED) &&
-                 rf_gossip_member_tag(node, RF_PEER_TAG) != NULL &&
-                 (name == NULL || rf_text_is_equal(node->name, name));
+                 rf_gossip_member_tag(node, RF_PEER_TAG) != nullptr &&
+                 (name == nullptr || rf_text_is_equal(node->name, name));
     }
     rf_gossip_members_free(nodes);
     return count;
@@ -32,11 +32,11 @@ static int count_registries(struct rf_gossip *gossip, const char *name)
 static void lower_size(struct rf_gossip *gossip, struct rf_lease_source *leases)
 {
     struct rf_leases_status status;
-    const int count = count_registries(gossip, NULL);
-    if (count > 0 && rf_lease_source_set_size(leases, 0, &status, NULL) == 0 &&
+    const int count = count_registries(gossip, nullptr);
+    if (count > 0 && rf_lease_source_set_size(leases, 0, &status, nullptr) == 0 &&
         status.size > (uint32_t)count) {
         /* This fails only if that many registries are connected, and then the size is right. */
-        (void)rf_lease_source_set_size(leases, status.size - 1, &status, NULL);
+        (void)rf_lease_source_set_size(leases, status.size - 1, &status, nullptr);
     }
 }
 
@@ -88,7 +88,7 @@ int rf_admin_execute(struct rf_gossip *gossip, struct rf_lease_source *leases,
                      const struct rf_admin_request *request, char **ret_response,
                      struct rf_error *err)
 {
-    json_t *result = NULL;
+    json_t *result = nullptr;
     int code = 0;
     if (request->op == RF_ADMIN_FORCE_LEAVE) {
         code = force_leave(gossip, leases, request, &result, err);
@@ -102,9 +102,9 @@ int rf_admin_execute(struct rf_gossip *gossip, struct rf_lease_source *leases,
     if (code < 0) {
         return code;
     }
-    char *response = result == NULL ? NULL : json_dumps(result, JSON_COMPACT);
+    char *response = result == nullptr ? nullptr : json_dumps(result, JSON_COMPACT);
     json_decref(result);
-    if (response == NULL) {
+    if (response == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for the result; repeat the request");
     }
     *ret_response = response;

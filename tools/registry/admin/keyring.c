@@ -16,7 +16,7 @@
 static json_t *string_of(const char *text)
 {
     json_t *string = json_string(text);
-    return string != NULL ? string : json_string("?");
+    return string != nullptr ? string : json_string("?");
 }
 
 /* Takes both. Returns `array`, or NULL if out of memory. */
@@ -24,7 +24,7 @@ static json_t *append(json_t *array, json_t *item)
 {
     if (json_array_append_new(array, item) < 0) {
         json_decref(array);
-        return NULL;
+        return nullptr;
     }
     return array;
 }
@@ -75,7 +75,7 @@ static const char *store_obstacle(enum rf_key_store store, bool force)
     case RF_KEY_STORE_READ_ONLY:
         return "has a read-only keyring file: make it and its directory writable, or " BY_FILE;
     case RF_KEY_STORE_MEMORY:
-        return force ? NULL
+        return force ? nullptr
                      : "has its key only in memory, and would lose the change at a restart: give "
                        "it a keyring file, or add -force";
     case RF_KEY_STORE_LOCKED:
@@ -86,7 +86,7 @@ static const char *store_obstacle(enum rf_key_store store, bool force)
     case RF_KEY_STORE_FILE:
         break;
     }
-    return NULL;
+    return nullptr;
 }
 
 /* What speaks against the change on this node, or NULL. */
@@ -104,10 +104,10 @@ static const char *obstacle(const struct rf_gossip_keys_node *node,
         at++;
     }
     const bool has_key = at < node->keys_count;
-    if (why == NULL && request->op == RF_ADMIN_KEYRING_USE && !has_key) {
+    if (why == nullptr && request->op == RF_ADMIN_KEYRING_USE && !has_key) {
         return "lacks the key, and would be cut off: install it first";
     }
-    if (why == NULL && request->op == RF_ADMIN_KEYRING_REMOVE && has_key && at == 0) {
+    if (why == nullptr && request->op == RF_ADMIN_KEYRING_REMOVE && has_key && at == 0) {
         return "encrypts with the key: use another one first";
     }
     return why;
@@ -119,7 +119,7 @@ static int check_report(const struct rf_gossip_keys_report *report,
 {
     for (size_t i = 0; i < report->nodes_count; i++) {
         const char *why = obstacle(&report->nodes[i], request, fingerprint);
-        if (why != NULL) {
+        if (why != nullptr) {
             return rf_error_set(err, -EISCONN, "node %s %s", RF_QUOTED(report->nodes[i].name), why);
         }
     }
@@ -146,8 +146,8 @@ static int ask(struct rf_gossip *gossip, const struct rf_admin_request *request,
 static int check_change(struct rf_gossip *gossip, const struct rf_admin_request *request,
                         const char *fingerprint, struct rf_error *err)
 {
-    struct rf_gossip_keys_report *report = NULL;
-    int code = ask(gossip, request, RF_GOSSIP_KEYS_FINGERPRINTS, NULL, &report, err);
+    struct rf_gossip_keys_report *report = nullptr;
+    int code = ask(gossip, request, RF_GOSSIP_KEYS_FINGERPRINTS, nullptr, &report, err);
     if (code >= 0) {
         code = check_report(report, request, fingerprint, err);
     }
@@ -160,7 +160,7 @@ static int find_key(struct rf_gossip *gossip, const struct rf_admin_request *req
                     char key[RF_GOSSIP_KEY_TEXT_SIZE], struct rf_error *err)
 {
     struct rf_gossip_keys_report *report;
-    int code = ask(gossip, request, RF_GOSSIP_KEYS_LIST, NULL, &report, err);
+    int code = ask(gossip, request, RF_GOSSIP_KEYS_LIST, nullptr, &report, err);
     if (code < 0) {
         return code;
     }
@@ -232,11 +232,11 @@ int rf_admin_keyring_execute(struct rf_gossip *gossip, const struct rf_admin_req
         return rf_error_set(err, -EINVAL, "keyring: relay %lld, allowed 0..%d",
                             request->relay_factor, RF_GOSSIP_KEYS_RELAYS_MAX);
     }
-    struct rf_gossip_keys_report *report = NULL;
+    struct rf_gossip_keys_report *report = nullptr;
     const int code = request->op == RF_ADMIN_KEYRING_LIST
-                         ? ask(gossip, request, RF_GOSSIP_KEYS_FINGERPRINTS, NULL, &report, err)
+                         ? ask(gossip, request, RF_GOSSIP_KEYS_FINGERPRINTS, nullptr, &report, err)
                          : change(gossip, request, &report, err);
-    if (report != NULL) {
+    if (report != nullptr) {
         *ret_result = result_of(report);
         rf_gossip_keys_report_free(report);
     }

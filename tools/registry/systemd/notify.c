@@ -26,7 +26,7 @@ static void log_failure(const struct rf_notify *notify, int code)
 void rf_notify_init(struct rf_notify *notify, const struct rf_log *log)
 {
     *notify = (struct rf_notify){.fd = -1, .path = getenv("NOTIFY_SOCKET"), .log = log};
-    if (notify->path == NULL || notify->path[0] == '\0') {
+    if (notify->path == nullptr || notify->path[0] == '\0') {
         return;
     }
     notify->fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -56,7 +56,7 @@ static int send_message(const struct rf_notify *notify, int fd, struct iovec *te
     union {
         char bytes[CMSG_SPACE(sizeof(fd))];
         struct cmsghdr header;
-    } control = {{0}};
+    } control = {{}};
     control.header.cmsg_level = SOL_SOCKET;
     control.header.cmsg_type = SCM_RIGHTS;
     control.header.cmsg_len = CMSG_LEN(sizeof(fd));
@@ -92,7 +92,8 @@ static uint64_t number_in(const char *name)
 {
     const char *text = getenv(name);
     uint64_t number = 0;
-    return text != NULL && rf_options_parse_number(name, text, 0, UINT64_MAX, &number, NULL) == 0
+    return text != nullptr &&
+                   rf_options_parse_number(name, text, 0, UINT64_MAX, &number, nullptr) == 0
                ? number
                : 0;
 }

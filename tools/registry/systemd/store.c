@@ -18,12 +18,12 @@ static int find(const char *name, unsigned index)
     const size_t wanted_size = (size_t)snprintf(wanted, sizeof(wanted), "%s-%u", name, index);
     const uint64_t count = rf_notify_number("LISTEN_FDS", "LISTEN_PID");
     const char *names = getenv("LISTEN_FDNAMES");
-    for (unsigned i = 0; i < count && names != NULL; i++) {
+    for (unsigned i = 0; i < count && names != nullptr; i++) {
         const size_t size = strcspn(names, ":");
         if (size == wanted_size && memcmp(names, wanted, size) == 0) {
             return FIRST_FD + (int)i;
         }
-        names = names[size] == ':' ? names + size + 1 : NULL;
+        names = names[size] == ':' ? names + size + 1 : nullptr;
     }
     return -1;
 }
@@ -37,7 +37,7 @@ static bool has_option(int fd, int option, int wanted)
 
 static bool listens_at(int fd, const struct rf_address *address)
 {
-    struct sockaddr_storage sockaddr = {0};
+    struct sockaddr_storage sockaddr = {};
     socklen_t size = sizeof(sockaddr);
     if (getsockname(fd, (struct sockaddr *)&sockaddr, &size) < 0 ||
         (sockaddr.ss_family != AF_INET && sockaddr.ss_family != AF_INET6)) {
@@ -54,8 +54,9 @@ static bool listens_at(int fd, const struct rf_address *address)
 static bool resolve(const char *addr, uint16_t port_default, struct rf_address *ret_address)
 {
     struct rf_host_port host_port;
-    return addr != NULL && rf_host_port_parse_bind(addr, port_default, &host_port, NULL) == 0 &&
-           rf_host_port_resolve_bind(&host_port, ret_address, NULL) == 0;
+    return addr != nullptr &&
+           rf_host_port_parse_bind(addr, port_default, &host_port, nullptr) == 0 &&
+           rf_host_port_resolve_bind(&host_port, ret_address, nullptr) == 0;
 }
 
 static void take_out(const struct rf_notify *notify, const char *name, unsigned index)

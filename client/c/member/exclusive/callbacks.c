@@ -21,7 +21,7 @@ enum {
 void rf_abort_signal_raise(struct rf_abort_signal *signal)
 {
     const bool was_raised = atomic_exchange(&signal->is_raised, true);
-    if (!was_raised && signal->notify != NULL) {
+    if (!was_raised && signal->notify != nullptr) {
         signal->notify(signal->context);
     }
 }
@@ -31,7 +31,7 @@ void rf_abort_signal_connect(struct rf_abort_signal *signal, void (*notify)(void
 {
     signal->notify = notify;
     signal->context = context;
-    if (atomic_load(&signal->is_raised) && notify != NULL) {
+    if (atomic_load(&signal->is_raised) && notify != nullptr) {
         notify(context);
     }
 }
@@ -49,7 +49,7 @@ void rf_exclusive_queue_line(void *context, enum rf_log_level level, const char 
     struct rf_exclusive *exclusive = context;
     void (*log)(void *, const char *) =
         level == RF_LOG_INFO ? exclusive->options.log_info : exclusive->options.log;
-    if (log == NULL || exclusive->ends_notifications || exclusive->lines_count == LINES_MAX) {
+    if (log == nullptr || exclusive->ends_notifications || exclusive->lines_count == LINES_MAX) {
         return;
     }
     struct line *queued = rf_calloc_waiting(sizeof(*queued) + strlen(line) + 1);
@@ -94,7 +94,7 @@ const char *rf_exclusive_secret_advice(const struct rf_exclusive *exclusive)
 
 void rf_exclusive_notify_change(struct rf_exclusive *exclusive)
 {
-    if (exclusive->options.on_change != NULL) {
+    if (exclusive->options.on_change != nullptr) {
         exclusive->has_gate_changed = true;
         (void)pthread_cond_signal(&exclusive->has_notifications);
     }
@@ -105,18 +105,18 @@ static bool deliver_notifications(struct rf_exclusive *exclusive)
 {
     const bool has_gate_changed = exclusive->has_gate_changed;
     struct line *line = RF_LIST_POP(&exclusive->lines, struct line, link);
-    if (line == NULL && !has_gate_changed) {
+    if (line == nullptr && !has_gate_changed) {
         return false;
     }
     exclusive->has_gate_changed = false;
-    if (line != NULL) {
+    if (line != nullptr) {
         exclusive->lines_count--;
     }
     (void)pthread_mutex_unlock(&exclusive->mutex);
     if (has_gate_changed) {
         exclusive->options.on_change(exclusive->options.context);
     }
-    if (line != NULL) {
+    if (line != nullptr) {
         line->log(exclusive->options.context, line->text);
         free(line);
     }
@@ -140,7 +140,7 @@ void *rf_exclusive_run_notifications(void *context)
         (void)pthread_cond_wait(&exclusive->has_notifications, &exclusive->mutex);
     }
     (void)pthread_mutex_unlock(&exclusive->mutex);
-    return NULL;
+    return nullptr;
 }
 
 /* ---- cleanups ---- */
@@ -178,15 +178,15 @@ static bool clean(const struct regfast_exclusive_options *options, const struct 
     const struct regfast_keys keys = {.keys = cleanup->keys, .has_failed = &has_failed};
     void (*notify)(void *, const struct regfast_keys *, const char *) = options->reset;
     const bool is_conflict = cleanup->reason == RF_RESET_CONFLICT;
-    if (is_conflict && options->conflict != NULL) {
+    if (is_conflict && options->conflict != nullptr) {
         notify = options->conflict;
     }
     /* A conflict drops only the entries of a cache, which are never the only copy. */
-    const bool must_drop = !is_conflict || options->pack == NULL;
-    if (must_drop && options->drop != NULL) {
+    const bool must_drop = !is_conflict || options->pack == nullptr;
+    if (must_drop && options->drop != nullptr) {
         options->drop(options->context, &keys);
     }
-    if (!has_failed && cleanup->reason != RF_RESET_NONE && notify != NULL) {
+    if (!has_failed && cleanup->reason != RF_RESET_NONE && notify != nullptr) {
         notify(options->context, &keys, rf_reset_reason_name(cleanup->reason));
     }
     return !has_failed;
@@ -217,9 +217,9 @@ static void run_task(struct rf_exclusive *exclusive, struct task *task)
 
 static struct task *earliest_task(const struct rf_exclusive *exclusive)
 {
-    struct task *earliest = NULL;
+    struct task *earliest = nullptr;
     RF_LIST_EACH(task, &exclusive->cleanups, struct task, link) {
-        if (earliest == NULL || task->due_ns < earliest->due_ns) {
+        if (earliest == nullptr || task->due_ns < earliest->due_ns) {
             earliest = task;
         }
     }
@@ -231,15 +231,15 @@ void *rf_exclusive_run_cleanups(void *context)
     struct rf_exclusive *exclusive = context;
     (void)pthread_setname_np(pthread_self(), "rf-cleanup");
     (void)pthread_mutex_lock(&exclusive->mutex);
-    while (exclusive->cleanups.first != NULL || !exclusive->ends_cleanups) {
+    while (exclusive->cleanups.first != nullptr || !exclusive->ends_cleanups) {
         struct task *task = earliest_task(exclusive);
-        if (task != NULL && (task->due_ns <= rf_clock_ns() || exclusive->ends_cleanups)) {
+        if (task != nullptr && (task->due_ns <= rf_clock_ns() || exclusive->ends_cleanups)) {
             run_task(exclusive, task);
             continue;
         }
-        const struct timespec end = rf_clock_timespec(task != NULL ? task->due_ns : UINT64_MAX);
+        const struct timespec end = rf_clock_timespec(task != nullptr ? task->due_ns : UINT64_MAX);
         (void)pthread_cond_timedwait(&exclusive->has_cleanups, &exclusive->mutex, &end);
     }
     (void)pthread_mutex_unlock(&exclusive->mutex);
-    return NULL;
+    return nullptr;
 }

@@ -24,7 +24,7 @@ void rf_gate_init(struct rf_gate *gate, sem_t *on_release, bool reports_writes)
     gate->on_release = on_release;
     gate->served.placement = RF_PLACEMENT_V2;
     gate->multiplier = rf_random_seed() | 1;
-    (void)pthread_mutex_init(&gate->mutex, NULL); /* It cannot fail without attributes. */
+    (void)pthread_mutex_init(&gate->mutex, nullptr); /* It cannot fail without attributes. */
     rf_cond_init(&gate->has_changed);
 }
 
@@ -68,7 +68,7 @@ int rf_gate_acquire(struct rf_gate *gate, const void *key, size_t key_size, uint
                     struct regfast_permit **ret_permit)
 {
     struct regfast_permit *permit = malloc(sizeof(*permit));
-    if (permit == NULL) {
+    if (permit == nullptr) {
         return -ENOMEM;
     }
     *permit = (struct regfast_permit){.gate = gate};
@@ -104,7 +104,7 @@ int rf_gate_serves(struct rf_gate *gate, const void *key, size_t key_size)
 
 int regfast_permit_is_stopped(const struct regfast_permit *permit)
 {
-    return permit != NULL && atomic_load(&permit->is_stopped);
+    return permit != nullptr && atomic_load(&permit->is_stopped);
 }
 
 /* Returns the slot of the index that has a position, or the free one that would get it. */
@@ -132,7 +132,7 @@ static void note_use(struct rf_gate *gate, uint64_t position)
 
 void regfast_permit_mark_written(struct regfast_permit *permit)
 {
-    if (permit == NULL) {
+    if (permit == nullptr) {
         return;
     }
     (void)pthread_mutex_lock(&permit->gate->mutex);
@@ -142,7 +142,7 @@ void regfast_permit_mark_written(struct regfast_permit *permit)
 
 void regfast_release(struct regfast_permit *permit)
 {
-    if (permit == NULL) {
+    if (permit == nullptr) {
         return;
     }
     struct rf_gate *gate = permit->gate;
@@ -216,7 +216,7 @@ void rf_gate_track(struct rf_gate *gate, const struct rf_set *keys)
 /* Takes the mutex, and returns an array for *count positions, which it has allocated without it. */
 static uint64_t *lock_with_array(struct rf_gate *gate, const size_t *count)
 {
-    uint64_t *positions = NULL;
+    uint64_t *positions = nullptr;
     for (size_t capacity = 64;;) {
         positions = rf_realloc_waiting(positions, capacity * sizeof(positions[0]));
         (void)pthread_mutex_lock(&gate->mutex);

@@ -10,23 +10,23 @@
 
 static enum rf_placement placement_of(const char *name)
 {
-    return name != NULL && strcmp(name, "crc32") == 0 ? RF_PLACEMENT_CRC32 : RF_PLACEMENT_V2;
+    return name != nullptr && strcmp(name, "crc32") == 0 ? RF_PLACEMENT_CRC32 : RF_PLACEMENT_V2;
 }
 
 uint64_t regfast_position(const char *placement, const void *key, size_t key_size)
 {
-    return rf_placement_hash(placement_of(placement), key, key != NULL ? key_size : 0);
+    return rf_placement_hash(placement_of(placement), key, key != nullptr ? key_size : 0);
 }
 
 const char *regfast_keys_placement(const struct regfast_keys *keys)
 {
-    return rf_placement_name(keys != NULL ? keys->keys.placement : RF_PLACEMENT_V2);
+    return rf_placement_name(keys != nullptr ? keys->keys.placement : RF_PLACEMENT_V2);
 }
 
 int regfast_keys_range(const struct regfast_keys *keys, const char *placement, size_t index,
                        uint64_t *ret_first, uint64_t *ret_last)
 {
-    if (keys == NULL || ret_first == NULL || ret_last == NULL ||
+    if (keys == nullptr || ret_first == nullptr || ret_last == nullptr ||
         index >= rf_set_count(keys->keys.ranges)) {
         return 0;
     }
@@ -42,24 +42,24 @@ int regfast_keys_range(const struct regfast_keys *keys, const char *placement, s
 
 int regfast_keys_include(const struct regfast_keys *keys, const void *key, size_t key_size)
 {
-    return keys != NULL && (key != NULL || key_size == 0) &&
+    return keys != nullptr && (key != nullptr || key_size == 0) &&
            rf_set_contains(keys->keys.ranges,
                            rf_placement_hash(keys->keys.placement, key, key_size));
 }
 
 double regfast_keys_share(const struct regfast_keys *keys)
 {
-    return keys != NULL ? rf_set_share(keys->keys.ranges) : 0;
+    return keys != nullptr ? rf_set_share(keys->keys.ranges) : 0;
 }
 
 int regfast_keys_is_copy(const struct regfast_keys *keys)
 {
-    return keys != NULL && keys->is_copy;
+    return keys != nullptr && keys->is_copy;
 }
 
 void regfast_keys_fail(const struct regfast_keys *keys)
 {
-    if (keys != NULL && keys->has_failed != NULL) {
+    if (keys != nullptr && keys->has_failed != nullptr) {
         *keys->has_failed = true;
     }
 }
@@ -68,7 +68,7 @@ int regfast_keys_new(const struct regfast_key *keys, size_t keys_count,
                      struct regfast_keys **ret_keys)
 {
     RF_DEFER_CANCELLATION();
-    if (ret_keys == NULL || (keys == NULL && keys_count > 0)) {
+    if (ret_keys == nullptr || (keys == nullptr && keys_count > 0)) {
         return -EINVAL;
     }
     uint64_t *positions = rf_calloc_waiting((keys_count + 1) * sizeof(positions[0]));
@@ -93,7 +93,7 @@ struct regfast_keys *rf_keys_copy(struct rf_keys keys)
 
 void regfast_keys_free(struct regfast_keys *keys)
 {
-    if (keys != NULL) {
+    if (keys != nullptr) {
         rf_heap_sweep(&keys->heap);
         free(keys);
     }

@@ -22,8 +22,9 @@ static bool add_arc(void *builder, uint64_t first, uint64_t last, uint16_t slot)
 static const struct rf_set *find_keys(const void *ring, size_t slot, struct rf_heap *heap)
 {
     for (;;) {
-        struct rf_set_builder builder = {0};
-        const bool is_complete = rf_ring_each_lost(ring, (uint16_t)slot, NULL, add_arc, &builder);
+        struct rf_set_builder builder = {};
+        const bool is_complete =
+            rf_ring_each_lost(ring, (uint16_t)slot, nullptr, add_arc, &builder);
         const struct rf_set *keys = rf_set_finish(&builder, heap);
         if (is_complete) {
             return keys;
@@ -46,7 +47,7 @@ static struct rf_ownership *convert_ring(const struct rf_group_view *view,
     };
     for (size_t slot = 0; slot < count; slot++) {
         const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
-        if (member != NULL) {
+        if (member != nullptr) {
             ret_ring->members[slot] = rf_group_view_find_id(view, member->id);
             RF_ASSERT(ret_ring->members[slot]->state != RF_UNLISTED);
         }
@@ -56,7 +57,7 @@ static struct rf_ownership *convert_ring(const struct rf_group_view *view,
 
 static uint64_t hash_text(const char *text)
 {
-    return text != NULL ? rf_placement_hash(RF_PLACEMENT_V2, text, strlen(text)) : 0;
+    return text != nullptr ? rf_placement_hash(RF_PLACEMENT_V2, text, strlen(text)) : 0;
 }
 
 /* Returns 0 only for a member outside the ring. */
@@ -85,7 +86,7 @@ static void convert_member(const struct rf_member *member, struct rf_listed *lis
     listed->is_at_rest =
         rf_slice_equal_text(status, "0") || rf_slice_equal_text(status, RF_HANDOVER_EMPTY);
     listed->points_digest = points_digest(member);
-    if (status.data != NULL) {
+    if (status.data != nullptr) {
         listed->version =
             rf_meta_has_handover_version(member->meta) ? RF_HANDOVER_V2 : RF_HANDOVER_UNKNOWN;
     }
@@ -97,7 +98,7 @@ void rf_group_snapshot_fill(struct rf_group_snapshot *snapshot, const struct rf_
     struct rf_group_view *view = &snapshot->view;
     snapshot->group.has_copy = true;
     snapshot->group.default_weight = rf_group_default_weight(source->group);
-    if (source->group == NULL) {
+    if (source->group == nullptr) {
         return;
     }
     struct rf_listed *members =
@@ -110,7 +111,7 @@ void rf_group_snapshot_fill(struct rf_group_snapshot *snapshot, const struct rf_
         rf_lifecycle_group_add(&snapshot->group, member, strcmp(member->id, self->id) == 0,
                                rf_process_equal(&listed->name, self));
     }
-    if (source->ring != NULL && rf_placement_is_by_id(source->spec.placement)) {
+    if (source->ring != nullptr && rf_placement_is_by_id(source->spec.placement)) {
         view->ring = convert_ring(view, source->ring, &snapshot->ring);
     }
 }

@@ -129,12 +129,12 @@ static bool update_plan(struct rf_handover *handover)
 static struct rf_planned_transfer *find_unsent(const struct rf_handover_plan *plan, uint64_t now_ns,
                                                size_t *ret_count)
 {
-    struct rf_planned_transfer *first = NULL;
+    struct rf_planned_transfer *first = nullptr;
     *ret_count = 0;
     for (size_t i = 0; i < plan->count; i++) {
         struct rf_planned_transfer *transfer = &plan->transfers[i];
         if (!transfer->is_incoming && !transfer->is_sent && now_ns < transfer->deadline_ns) {
-            first = first == NULL || transfer->due_ns < first->due_ns ? transfer : first;
+            first = first == nullptr || transfer->due_ns < first->due_ns ? transfer : first;
             (*ret_count)++;
         }
     }
@@ -147,8 +147,8 @@ static uint32_t send_next(struct rf_handover *handover)
     const uint64_t now_ns = rf_clock_ns();
     size_t count;
     struct rf_planned_transfer *planned = find_unsent(&handover->plan, now_ns, &count);
-    if (planned == NULL || planned->due_ns > now_ns) {
-        return planned == NULL ? IDLE_WAIT_MS : BUSY_WAIT_MS;
+    if (planned == nullptr || planned->due_ns > now_ns) {
+        return planned == nullptr ? IDLE_WAIT_MS : BUSY_WAIT_MS;
     }
     /* A receiver that hangs must leave time for the others. */
     const uint64_t time_ns = (planned->deadline_ns - now_ns) / (count > 1 ? 2 : 1);
@@ -182,12 +182,12 @@ static void *run(void *context)
         const uint32_t wait_ms = may_send ? send_next(handover) : IDLE_WAIT_MS;
         const int code =
             wait_ms == 0 ? 0
-                         : regfast_watch_wait(handover->watch, status.updates, wait_ms, NULL, 0);
+                         : regfast_watch_wait(handover->watch, status.updates, wait_ms, nullptr, 0);
         if (code < 0 && code != -ETIMEDOUT) { /* it may not have waited */
-            (void)nanosleep(&(struct timespec){.tv_nsec = BUSY_WAIT_MS * RF_MS}, NULL);
+            (void)nanosleep(&(struct timespec){.tv_nsec = BUSY_WAIT_MS * RF_MS}, nullptr);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool is_receiver_running(const struct transfer *transfer)
@@ -195,10 +195,10 @@ static bool is_receiver_running(const struct transfer *transfer)
     struct rf_handover *handover = transfer->handover;
     const struct rf_view *view = enter_latest(handover);
     bool is_running = view == handover->plan.view;
-    if (!is_running && view->group != NULL) {
+    if (!is_running && view->group != nullptr) {
         const struct rf_member *member =
             rf_group_member(view->group, rf_slice_text(transfer->transfer.id));
-        is_running = member != NULL && rf_member_state_is_running(member->state);
+        is_running = member != nullptr && rf_member_state_is_running(member->state);
     }
     rf_hazard_leave(handover->spare);
     return is_running;
@@ -207,7 +207,8 @@ static bool is_receiver_running(const struct transfer *transfer)
 int regfast_transfer_includes(const struct regfast_transfer *transfer, const void *key,
                               size_t key_size)
 {
-    if (transfer == NULL || key_size > REGFAST_KEY_SIZE_MAX || (key == NULL && key_size > 0)) {
+    if (transfer == nullptr || key_size > REGFAST_KEY_SIZE_MAX ||
+        (key == nullptr && key_size > 0)) {
         return -EINVAL;
     }
     const struct transfer *own = RF_CONTAINER(transfer, const struct transfer, transfer);
@@ -228,20 +229,21 @@ int regfast_transfer_includes(const struct regfast_transfer *transfer, const voi
 int rf_handover_new(const struct regfast_register_options *options, struct rf_runner *runner,
                     struct rf_handover **ret_handover, struct rf_error *err)
 {
-    *ret_handover = NULL;
-    if (options->handover_send == NULL && options->handover_watch == NULL) {
+    *ret_handover = nullptr;
+    if (options->handover_send == nullptr && options->handover_watch == nullptr) {
         return 0;
     }
-    if (options->handover_send == NULL || options->handover_watch == NULL) {
+    if (options->handover_send == nullptr || options->handover_watch == nullptr) {
         return rf_error_set(err, -EINVAL, "%s is NULL: handover needs a callback and a watch",
-                            options->handover_watch == NULL ? "handover_watch" : "handover_send");
+                            options->handover_watch == nullptr ? "handover_watch"
+                                                               : "handover_send");
     }
     if (rf_watch_check_background(options->handover_watch, "handover_watch", options->group, err) <
         0) {
         return -EINVAL;
     }
     struct rf_handover *handover = malloc(sizeof(*handover));
-    if (handover == NULL) {
+    if (handover == nullptr) {
         return rf_error_set(err, -ENOMEM, "no memory for a registration");
     }
     const uint64_t timeout_ns = rf_runner_lock(runner)->options.limit_ns;
@@ -257,8 +259,8 @@ int rf_handover_new(const struct regfast_register_options *options, struct rf_ru
         .spare = rf_hazard_record_acquire(hazard),
     };
     (void)snprintf(handover->id, sizeof(handover->id), "%s",
-                   options->id != NULL ? options->id : "");
-    if (handover->held == NULL || handover->spare == NULL) {
+                   options->id != nullptr ? options->id : "");
+    if (handover->held == nullptr || handover->spare == nullptr) {
         rf_handover_free(handover);
         return rf_error_set(err, -ENOMEM, "no memory for a registration");
     }
@@ -301,7 +303,7 @@ int rf_handover_status(struct rf_handover *handover, struct rf_error *err)
 
 void rf_handover_received(struct rf_handover *handover, const char *id)
 {
-    if (handover == NULL || id == NULL || strlen(id) > RF_NAME_SIZE_MAX) {
+    if (handover == nullptr || id == nullptr || strlen(id) > RF_NAME_SIZE_MAX) {
         return;
     }
     struct rf_lifecycle *life = rf_runner_lock(handover->runner);
@@ -311,7 +313,7 @@ void rf_handover_received(struct rf_handover *handover, const char *id)
         handover->senders_count < RF_RING_SLOTS_MAX && !has_received(handover, id) &&
         RF_GROW(handover->senders, handover->senders_count, handover->senders_capacity)) {
         handover->senders[handover->senders_count] = strdup(id);
-        handover->senders_count += handover->senders[handover->senders_count] != NULL;
+        handover->senders_count += handover->senders[handover->senders_count] != nullptr;
         report_progress(handover, life);
     }
     rf_runner_unlock(handover->runner);
@@ -319,23 +321,23 @@ void rf_handover_received(struct rf_handover *handover, const char *id)
 
 void rf_handover_stop(struct rf_handover *handover)
 {
-    if (handover != NULL) {
+    if (handover != nullptr) {
         atomic_store(&handover->is_stopping, true);
     }
 }
 
 void rf_handover_free(struct rf_handover *handover)
 {
-    if (handover == NULL) {
+    if (handover == nullptr) {
         return;
     }
     rf_handover_stop(handover);
     if (handover->has_thread) {
-        (void)pthread_join(handover->thread, NULL);
+        (void)pthread_join(handover->thread, nullptr);
     }
     struct rf_hazard_record *records[] = {handover->held, handover->spare};
     for (size_t i = 0; i < 2; i++) {
-        if (records[i] != NULL) {
+        if (records[i] != nullptr) {
             rf_hazard_leave(records[i]);
             rf_hazard_record_release(records[i]);
         }

@@ -27,11 +27,11 @@ static int list_transfers(struct rf_handover_plan *plan, const char *id,
                           const struct rf_handover_plan *before, uint64_t deadline_ns)
 {
     const struct rf_ring *ring = plan->view->ring;
-    struct rf_ring_move *moves = NULL;
+    struct rf_ring_move *moves = nullptr;
     size_t moves_count = 0;
     plan->transfers = calloc(2 * plan->view->group->members_count, sizeof(plan->transfers[0]));
-    if (plan->transfers == NULL ||
-        rf_ring_diff(ring, plan->next_ring, &moves, &moves_count, NULL) < 0) {
+    if (plan->transfers == nullptr ||
+        rf_ring_diff(ring, plan->next_ring, &moves, &moves_count, nullptr) < 0) {
         free(plan->transfers);
         return -ENOMEM;
     }
@@ -64,16 +64,16 @@ int rf_handover_plan_make(const struct rf_view *view, const char *id,
                   .registry = view->instance,
                   .default_weight = rf_group_default_weight(view->group)}};
     int code = 0;
-    if (view->group != NULL) {
+    if (view->group != nullptr) {
         RF_GROUP_EACH(member, view->group) {
             const bool is_self = strcmp(member->id, id) == 0; /* gossip has no instances */
             rf_lifecycle_group_add(&plan.group, member, is_self, is_self);
         }
     }
-    if (rf_view_has_next_weights(view) && view->ring != NULL) {
+    if (rf_view_has_next_weights(view) && view->ring != nullptr) {
         code = rf_view_next_ring(view, &plan.next_ring);
     }
-    if (code == 0 && plan.next_ring != NULL) {
+    if (code == 0 && plan.next_ring != nullptr) {
         code = list_transfers(&plan, id, before, deadline_ns);
     }
     if (code == 0) {

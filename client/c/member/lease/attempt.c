@@ -55,7 +55,7 @@ static int authenticate(struct rf_lease_attempt *attempt, struct rf_error *err)
 {
     strcpy(attempt->token, attempt->credentials->token);
     return attempt->token[0] != '\0'
-               ? rf_session_authenticate(&attempt->session, attempt->token, NULL, err)
+               ? rf_session_authenticate(&attempt->session, attempt->token, nullptr, err)
                : 0;
 }
 
@@ -82,7 +82,7 @@ int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns, str
             return code;
         }
         code = authenticate(attempt, err);
-        if (code == 0 && attempt->registries != NULL &&
+        if (code == 0 && attempt->registries != nullptr &&
             rf_credentials_allow_discovery(attempt->credentials)) {
             code = rf_session_discover(&attempt->session, err);
         }
@@ -149,7 +149,7 @@ int rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt, struct rf_er
     if (code < 0) {
         return code;
     }
-    return rf_session_authenticate(session, attempt->token, NULL, err);
+    return rf_session_authenticate(session, attempt->token, nullptr, err);
 }
 
 int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
@@ -170,7 +170,7 @@ int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
         if (event.type == RF_SESSION_REPLY && !rf_wire_is_answer(event.header.status)) {
             rf_credentials_note_answer(attempt->credentials, false);
         }
-        if (event.type == RF_SESSION_REGISTRIES && attempt->registries != NULL) {
+        if (event.type == RF_SESSION_REGISTRIES && attempt->registries != nullptr) {
             rf_registries_discover(attempt->registries, attempt->registry,
                                    rf_slice(event.payload, event.header.payload_size),
                                    event.header.status == RF_WIRE_OK);

@@ -30,7 +30,7 @@ static bool is_own(const struct rf_address *address)
         return true;
     }
     struct sockaddr *end = (struct sockaddr *)&storage;
-    struct rf_address source = {0};
+    struct rf_address source = {};
     const bool is_ipv6 = storage.ss_family == AF_INET6;
     if ((is_ipv6 || bind(fd, end, size) == 0) && connect(fd, end, size) == 0 &&
         getsockname(fd, end, &(socklen_t){sizeof(storage)}) == 0) {
@@ -89,8 +89,8 @@ bool rf_lease_guess_update(struct rf_lease_guess *guess, const struct rf_registr
     choose_own(guess, registries);
     guess->own.port = guess->port;
     const bool has_changed = rf_server_address_update(&guess->server, &guess->own, false);
-    const uint64_t pause_ns =
-        rf_backoff_ns(guess->updates_count++, UPDATE_MS_MIN * RF_MS, UPDATE_MS_MAX * RF_MS, NULL);
+    const uint64_t pause_ns = rf_backoff_ns(guess->updates_count++, UPDATE_MS_MIN * RF_MS,
+                                            UPDATE_MS_MAX * RF_MS, nullptr);
     const bool is_settled = guess->server.is_open && guess->updates_count > EARLY_UPDATES;
     guess->due_ns = is_settled ? 0 : now_ns + pause_ns;
     return has_changed;

@@ -160,7 +160,7 @@ static void begin_round(struct rf_lease_renewer *renewer, uint64_t start_ns)
         renewer->state = REGFAST_REGISTRATION_JOINED; /* no registry knows a successor any more */
         renewer->status.code = 0;
     }
-    renewer->holder = NULL;
+    renewer->holder = nullptr;
     renewer->attempts_left = renewer->registries.count;
     renewer->next_attempt_ns = start_ns;
     renewer->is_stored_in_round = false;
@@ -168,8 +168,8 @@ static void begin_round(struct rf_lease_renewer *renewer, uint64_t start_ns)
 
 static void finish(struct rf_lease_renewer *renewer, int code, const char *text)
 {
-    close_others(renewer, NULL);
-    renewer->holder = NULL;
+    close_others(renewer, nullptr);
+    renewer->holder = nullptr;
     renewer->state = REGFAST_REGISTRATION_LEFT;
     renewer->status.code = code;
     (void)snprintf(renewer->status.text, sizeof(renewer->status.text), "%s", text);
@@ -193,7 +193,7 @@ static void move_on(struct rf_lease_renewer *renewer, const struct rf_lease_atte
                     uint64_t now_ns)
 {
     if (renewer->last_holder == attempt) {
-        renewer->last_holder = NULL;
+        renewer->last_holder = nullptr;
     }
     if (renewer->holder == attempt) {
         begin_round(renewer, now_ns);
@@ -275,7 +275,7 @@ static bool are_weights_refused(const struct rf_lease_renewer *renewer,
 static void on_weights_refused(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
                                const char *text)
 {
-    if (renewer->holder != NULL) {
+    if (renewer->holder != nullptr) {
         return; /* another registry has confirmed the request */
     }
     if (!rf_weights_equal(attempt->weights, renewer->fields.weights)) {
@@ -363,7 +363,7 @@ static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *
         renewer->stored_weights = attempt->weights;
         renewer->stored_sequence = attempt->sequence;
     }
-    if (renewer->holder != NULL && renewer->holder != attempt) {
+    if (renewer->holder != nullptr && renewer->holder != attempt) {
         return; /* the holder's next reply closes it */
     }
     if (attempt->sequence <= renewer->outdated_sequence) {
@@ -411,7 +411,7 @@ static bool update_addr(struct rf_lease_renewer *renewer, uint64_t now_ns)
 static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
                          uint64_t now_ns)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     enum rf_wire_lease_result result = RF_WIRE_LEASE_INVALID;
     int code = rf_lease_attempt_step(attempt, now_ns, &err);
     if (code == 1 && attempt->is_due && !attempt->is_pending) {
@@ -464,13 +464,14 @@ static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
         begin_round(renewer, now_ns);
     }
     const struct rf_lease_attempt *last = renewer->last_holder;
-    struct rf_registry *registry =
-        last != NULL && last->is_open ? last->registry : rf_registries_next(&renewer->registries);
+    struct rf_registry *registry = last != nullptr && last->is_open
+                                       ? last->registry
+                                       : rf_registries_next(&renewer->registries);
     registry->failed_ns = now_ns; /* so that all others come before it is tried again */
-    renewer->last_holder = NULL;
+    renewer->last_holder = nullptr;
     struct rf_lease_attempt *attempt = &renewer->attempts[registry - renewer->registries.entries];
     attempt->registry = registry;
-    attempt->registries = renewer->discovers ? &renewer->registries : NULL;
+    attempt->registries = renewer->discovers ? &renewer->registries : nullptr;
     attempt->credentials = &renewer->credentials;
     if (attempt->is_unconfirmed && !attempt->is_pending && !registry->is_discovered) {
         /* This may be a load balancer, behind which another registry has a majority. */
@@ -485,7 +486,7 @@ static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
         renewer->next_attempt_ns =
             is_leaving(renewer) ? UINT64_MAX : now_ns + round_pause_ns(renewer);
     }
-    struct rf_error err = {0};
+    struct rf_error err = {};
     if (attempt->is_open ||
         rf_lease_attempt_open(attempt, ATTEMPT_TIMEOUT_MS * RF_MS, now_ns, &err) == 0) {
         step_attempt(renewer, attempt, now_ns);
@@ -510,7 +511,7 @@ static size_t step(struct rf_lease_renewer *renewer, struct pollfd *fds, uint64_
         }
     }
     /* An output that changes all the time must not keep restarting the search for a holder. */
-    if (renewer->has_new_output && renewer->holder != NULL) {
+    if (renewer->has_new_output && renewer->holder != nullptr) {
         request_changed(renewer);
     }
     if (now_ns >= guess_due_ns(renewer) && update_addr(renewer, now_ns)) {
@@ -566,12 +567,12 @@ static void *run(void *context)
         (void)pthread_mutex_unlock(&lock);
         renewer->on_state(renewer->context, state);
         if (count == 0 || state == REGFAST_REGISTRATION_LEFT) {
-            return NULL;
+            return nullptr;
         }
         const uint64_t now_ns = rf_clock_ns();
         const struct timespec timeout = rf_clock_timespec(
             deadline_ns > now_ns ? rf_earlier(deadline_ns - now_ns, 60 * RF_S) : 0);
-        (void)ppoll(fds, count, &timeout, NULL); /* after a failure the loop just runs again */
+        (void)ppoll(fds, count, &timeout, nullptr); /* after a failure the loop just runs again */
     }
 }
 
@@ -599,7 +600,7 @@ static void after_fork_in_child(void)
             }
         }
     }
-    renewers = (struct rf_list){0};
+    renewers = (struct rf_list){};
     after_fork();
 }
 
@@ -630,7 +631,7 @@ static int set_request(struct rf_lease_renewer *renewer, const struct rf_lease_r
     rf_fields_put(rf_lease_fields, &own->lease, &at);
     renewer->user_meta = own->lease.member.meta;
     struct rf_host_port service;
-    if (rf_host_port_parse(request->lease.member.addr, 0, &service, NULL) == 0 &&
+    if (rf_host_port_parse(request->lease.member.addr, 0, &service, nullptr) == 0 &&
         service.host[0] == '\0') {
         renewer->addr_guess.port = service.port;
         own->lease.member.addr = "localhost:1"; /* only for the check */
@@ -677,7 +678,7 @@ int rf_lease_renewer_start(const struct rf_lease_request *request, const char *r
 {
     struct rf_lease_renewer *renewer =
         calloc(1, sizeof(*renewer) + rf_fields_size(rf_lease_fields, &request->lease));
-    if (renewer == NULL) {
+    if (renewer == nullptr) {
         return rf_error_set(err, -ENOMEM, "no memory for a registration");
     }
     rf_cond_init(&renewer->has_stepped);
@@ -712,7 +713,7 @@ static void await(struct rf_lease_renewer *renewer, const bool *is_done, uint32_
 
 void rf_lease_renewer_free(struct rf_lease_renewer *renewer)
 {
-    if (renewer == NULL) {
+    if (renewer == nullptr) {
         return;
     }
     (void)pthread_mutex_lock(&lock);
@@ -726,7 +727,7 @@ void rf_lease_renewer_free(struct rf_lease_renewer *renewer)
     rf_list_remove(&renewers, &renewer->link);
     (void)pthread_mutex_unlock(&lock);
     wake(renewer);
-    (void)pthread_join(renewer->thread, NULL);
+    (void)pthread_join(renewer->thread, nullptr);
     destroy(renewer);
 }
 
@@ -785,7 +786,7 @@ bool rf_lease_renewer_is_secured(struct rf_lease_renewer *renewer)
 {
     (void)pthread_mutex_lock(&lock);
     const bool is_secured =
-        renewer->credentials.tls != NULL || renewer->credentials.token[0] != '\0';
+        renewer->credentials.tls != nullptr || renewer->credentials.token[0] != '\0';
     (void)pthread_mutex_unlock(&lock);
     return is_secured;
 }
@@ -831,7 +832,7 @@ static bool are_fields_equal(const struct rf_lifecycle_fields *a,
 
 static const char *null_if_empty(const char *text)
 {
-    return text[0] != '\0' ? text : NULL;
+    return text[0] != '\0' ? text : nullptr;
 }
 
 /* An application may use all the room, so these pairs may be left out. */

@@ -132,7 +132,7 @@ static void *run(void *context)
         (void)rf_semaphore_wait(&runner->has_work, wake_ns);
     }
     rf_runner_unlock(runner);
-    return NULL;
+    return nullptr;
 }
 
 /* ---- requests ---- */
@@ -181,7 +181,7 @@ static int await_copies(struct rf_runner *runner, struct rf_error *err)
         rf_runner_wait(runner, UINT64_MAX);
     }
     const int code = get_result(runner, err);
-    if (code < 0 && rf_lifecycle_set_weight(&runner->life, previous, false, NULL) == 0) {
+    if (code < 0 && rf_lifecycle_set_weight(&runner->life, previous, false, nullptr) == 0) {
         runner->published.weight = previous;
         rf_runner_step(runner);
     }
@@ -247,17 +247,17 @@ int rf_runner_leave(struct rf_runner *runner, uint32_t drain_ms)
 struct rf_runner *rf_runner_new(const struct regfast_register_options *options)
 {
     struct rf_runner *runner = calloc(1, sizeof(*runner));
-    if (runner == NULL) {
-        return NULL;
+    if (runner == nullptr) {
+        return nullptr;
     }
-    (void)sem_init(&runner->has_work, 0, 0);        /* cannot fail with these arguments */
-    (void)pthread_mutex_init(&runner->mutex, NULL); /* nor this */
+    (void)sem_init(&runner->has_work, 0, 0);           /* cannot fail with these arguments */
+    (void)pthread_mutex_init(&runner->mutex, nullptr); /* nor this */
     rf_cond_init(&runner->has_stepped);
     const uint32_t limit_ms = options->handover_timeout_ms;
     const struct rf_lifecycle_options own = {
         .weight = options->weight != 0 ? (int32_t)options->weight : RF_WEIGHT_BY_DEFAULT,
-        .is_exclusive = options->exclusive != NULL,
-        .has_cache_handover = options->handover_send != NULL,
+        .is_exclusive = options->exclusive != nullptr,
+        .has_cache_handover = options->handover_send != nullptr,
         .limit_ns = (limit_ms != 0 ? limit_ms : LIMIT_MS_DEFAULT) * RF_MS,
         .slow_start_ns = options->slow_start_ms * RF_MS,
         .starts_unhealthy = options->starts_unhealthy != 0,
@@ -286,7 +286,7 @@ void rf_runner_close(struct rf_runner *runner)
     rf_runner_wake(runner);
     if (runner->has_thread) {
         runner->has_thread = false;
-        (void)pthread_join(runner->thread, NULL);
+        (void)pthread_join(runner->thread, nullptr);
     }
 }
 

@@ -40,7 +40,7 @@ static struct part *first(const struct rf_list *parts)
 
 static void free_part(struct part *part)
 {
-    etcd__txn_request__free_unpacked(part->request, NULL);
+    etcd__txn_request__free_unpacked(part->request, nullptr);
     free(part);
 }
 
@@ -60,7 +60,7 @@ void rf_etcd_batcher_add(struct rf_etcd_batcher *batcher, const Etcd__TxnRequest
     uint8_t *bytes = rf_alloc(size + 1);
     (void)etcd__txn_request__pack(request, bytes);
     struct part *part = rf_alloc(sizeof(*part));
-    *part = (struct part){.request = RF_MUST(etcd__txn_request__unpack(NULL, size, bytes)),
+    *part = (struct part){.request = RF_MUST(etcd__txn_request__unpack(nullptr, size, bytes)),
                           .size = size,
                           .subject = subject,
                           .added_ns = rf_clock_ns(),
@@ -118,15 +118,15 @@ static void on_response(void *context, const void *message, const struct rf_erro
     const Etcd__TxnResponse *response = message;
     const bool is_shared = batch->parts.first != batch->parts.last;
     const bool is_too_long =
-        failure != NULL && strstr(failure->text, "too many operations") != NULL;
-    struct rf_list repeated = {0};
+        failure != nullptr && strstr(failure->text, "too many operations") != nullptr;
+    struct rf_list repeated = {};
     size_t offset = 0;
     struct part *part;
-    while ((part = RF_LIST_POP(&batch->parts, struct part, link)) != NULL) {
+    while ((part = RF_LIST_POP(&batch->parts, struct part, link)) != nullptr) {
         bool is_repeated = false;
         if (is_shared && is_too_long) {
             is_repeated = true;
-        } else if (is_shared && failure != NULL) {
+        } else if (is_shared && failure != nullptr) {
             is_repeated = part->is_alone = may_succeed_alone(part, failure);
         } else if (is_shared && !response->succeeded) {
             is_repeated = !has_conflict(part, response, offset);
@@ -143,7 +143,7 @@ static void on_response(void *context, const void *message, const struct rf_erro
         batch->batcher->operations_max = offset / 2;
     }
     struct rf_list *waiting = &batch->batcher->waiting;
-    while ((part = RF_LIST_POP(waiting, struct part, link)) != NULL) {
+    while ((part = RF_LIST_POP(waiting, struct part, link)) != nullptr) {
         rf_list_append(&repeated, &part->link);
     }
     *waiting = repeated;
@@ -169,7 +169,7 @@ static const struct part *find_end(const struct rf_etcd_batcher *batcher)
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void send_batch(struct rf_etcd_batch *batch, uint64_t timeout_ms)
@@ -208,10 +208,10 @@ static void send_batch(struct rf_etcd_batch *batch, uint64_t timeout_ms)
 /* Returns a batch without a call, or NULL. Sets *ret_is_idle if no batch has a call. */
 static struct rf_etcd_batch *find_unused(struct rf_etcd_batcher *batcher, bool *ret_is_idle)
 {
-    struct rf_etcd_batch *unused = NULL;
+    struct rf_etcd_batch *unused = nullptr;
     *ret_is_idle = true;
     for (size_t i = 0; i < RF_ETCD_BATCH_CALLS_MAX; i++) {
-        if (batcher->batches[i].parts.first == NULL) {
+        if (batcher->batches[i].parts.first == nullptr) {
             unused = &batcher->batches[i];
         } else {
             *ret_is_idle = false;
@@ -223,25 +223,25 @@ static struct rf_etcd_batch *find_unused(struct rf_etcd_batcher *batcher, bool *
 uint64_t rf_etcd_batcher_run(struct rf_etcd_batcher *batcher, uint64_t now_ns)
 {
     uint64_t next_ns = UINT64_MAX;
-    for (struct part *oldest; (oldest = first(&batcher->waiting)) != NULL;) {
+    for (struct part *oldest; (oldest = first(&batcher->waiting)) != nullptr;) {
         const uint64_t waited_ms = (now_ns - rf_earlier(now_ns, oldest->added_ns)) / RF_MS;
         if (waited_ms >= batcher->timeout_ms / 2) {
             /* A call with less time could time out although its endpoint works. */
             rf_list_remove(&batcher->waiting, &oldest->link);
-            finish(oldest, NULL, &(struct rf_error){-ETIMEDOUT, "earlier writes take too long"});
+            finish(oldest, nullptr, &(struct rf_error){-ETIMEDOUT, "earlier writes take too long"});
             next_ns = now_ns; /* the callback may have left work for the caller */
             continue;
         }
         bool is_idle;
         struct rf_etcd_batch *batch = find_unused(batcher, &is_idle);
-        if (batch == NULL) {
+        if (batch == nullptr) {
             return rf_earlier(next_ns, oldest->added_ns + batcher->timeout_ms / 2 * RF_MS);
         }
         const struct part *end = find_end(batcher);
-        if (!is_idle && end == NULL && !oldest->is_alone && waited_ms < LINGER_MS) {
+        if (!is_idle && end == nullptr && !oldest->is_alone && waited_ms < LINGER_MS) {
             return rf_earlier(next_ns, oldest->added_ns + LINGER_MS * RF_MS);
         }
-        for (struct part *part; (part = first(&batcher->waiting)) != NULL && part != end;) {
+        for (struct part *part; (part = first(&batcher->waiting)) != nullptr && part != end;) {
             rf_list_remove(&batcher->waiting, &part->link);
             rf_list_append(&batch->parts, &part->link);
         }
@@ -253,7 +253,7 @@ uint64_t rf_etcd_batcher_run(struct rf_etcd_batcher *batcher, uint64_t now_ns)
 
 static void free_parts(struct rf_list *parts)
 {
-    for (struct part *part; (part = RF_LIST_POP(parts, struct part, link)) != NULL;) {
+    for (struct part *part; (part = RF_LIST_POP(parts, struct part, link)) != nullptr;) {
         free_part(part);
     }
 }

@@ -81,12 +81,12 @@ void rf_etcd_commit(const struct rf_etcd_view *view, const struct rf_etcd_plan *
         const enum rf_etcd_kind kind = (enum rf_etcd_kind)i;
         const struct rf_etcd_step *step = &plan->steps[kind];
         struct part *part = &parts[kind];
-        part->value = NULL;
+        part->value = nullptr;
         if (step->action != RF_ETCD_UNREAD) {
             part->compare = compare_revision(
                 rf_etcd_key_format(view->prefix, kind, plan->group, plan->id, part->key),
                 ETCD__COMPARE__RESULT__EQUAL,
-                step->before != NULL ? step->before->mod_revision : 0);
+                step->before != nullptr ? step->before->mod_revision : 0);
             compares[request.n_compare++] = &part->compare;
         }
         if (step->action >= RF_ETCD_PUT) {

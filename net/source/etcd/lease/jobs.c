@@ -45,8 +45,8 @@ struct rf_etcd_job *rf_etcd_job_new(enum rf_etcd_task task, const struct rf_leas
 {
     struct rf_etcd_job *job = malloc(sizeof(*job) + rf_lease_request_texts_size(&order->request) +
                                      rf_text_size(order->token));
-    if (job == NULL) {
-        return NULL;
+    if (job == nullptr) {
+        return nullptr;
     }
     *job = (struct rf_etcd_job){
         .task = task, .order = *order, .deadline_ns = rf_clock_ns() + JOB_TIMEOUT_MS * RF_MS};
@@ -80,7 +80,7 @@ void rf_etcd_jobs_add(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job, uint64
     job->hash = hash;
     job->state = RF_ETCD_JOB_READY;
     struct rf_hash_table_link *last = rf_hash_table_find(&jobs->last_by_name, hash);
-    if (last != NULL) {
+    if (last != nullptr) {
         RF_CONTAINER(last, struct rf_etcd_job, by_name)->successor = job;
         rf_hash_table_remove(&jobs->last_by_name, last);
         job->state = RF_ETCD_JOB_BEHIND;
@@ -96,13 +96,13 @@ void rf_etcd_jobs_add(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job, uint64
 static void activate_next(struct rf_etcd_jobs *jobs)
 {
     struct rf_etcd_job *job = first(jobs, RF_ETCD_JOB_QUEUED);
-    if (job == NULL || jobs->active_count == RF_ETCD_JOBS_ACTIVE_MAX ||
+    if (job == nullptr || jobs->active_count == RF_ETCD_JOBS_ACTIVE_MAX ||
         jobs->grants_count + jobs->revocations_count >= LEASE_CALLS_MAX) {
         return;
     }
     jobs->active[jobs->active_count++] = job;
     job->is_active = true;
-    if (job->order.write == NULL) {
+    if (job->order.write == nullptr) {
         /* No client waits for this job or would repeat it, so its time in the queue does not
          * count. Otherwise, when many members crash at once, some would stay for their TTL. */
         job->deadline_ns = rf_clock_ns() + JOB_TIMEOUT_MS * RF_MS;
@@ -114,12 +114,12 @@ static void activate_next(struct rf_etcd_jobs *jobs)
 static void make_way(struct rf_etcd_job *job)
 {
     struct rf_etcd_jobs *jobs = job->jobs;
-    if (job->successor != NULL) {
+    if (job->successor != nullptr) {
         move(job->successor, RF_ETCD_JOB_READY);
     } else if (job->is_in_order) {
         rf_hash_table_remove(&jobs->last_by_name, &job->by_name);
     }
-    job->successor = NULL;
+    job->successor = nullptr;
     job->is_in_order = false;
     for (size_t i = 0; job->is_active; i++) {
         if (jobs->active[i] == job) {
@@ -166,7 +166,7 @@ static void fail(struct rf_etcd_job *job, const char *reason, const char *remedy
     if (job->had_conflict) { /* keys may use the etcd leases: see forget_used_leases */
         memset(job->granted, 0, sizeof(job->granted));
     }
-    job->result = (struct rf_lease_result){0};
+    job->result = (struct rf_lease_result){};
     (void)rf_error_set(&job->outcome, RF_EUNAVAILABLE, "cannot write to etcd: %s; %s", reason,
                        remedy);
     if (rf_log_admit(&jobs->failure_log, rf_clock_ns(), 1, WARNING_INTERVAL_S)) {
@@ -181,7 +181,7 @@ static void fail(struct rf_etcd_job *job, const char *reason, const char *remedy
  * write. */
 static void succeed(struct rf_etcd_job *job)
 {
-    if (job->order.write == NULL || job->wait.revision == 0) {
+    if (job->order.write == nullptr || job->wait.revision == 0) {
         finish(job);
         return;
     }
@@ -218,12 +218,12 @@ static void on_renewed(void *context, struct rf_etcd_renewal *renewal, int64_t r
 {
     const struct rf_etcd_jobs *jobs = context;
     struct rf_etcd_job *job = RF_CONTAINER(renewal, struct rf_etcd_job, renewal);
-    if (failure != NULL && failure->code != RF_ENOTFOUND) {
+    if (failure != nullptr && failure->code != RF_ENOTFOUND) {
         take_failure(job, failure);
         return;
     }
-    job->is_renewed = failure == NULL;
-    job->dead_lease = failure != NULL ? renewal->lease : 0;
+    job->is_renewed = failure == nullptr;
+    job->dead_lease = failure != nullptr ? renewal->lease : 0;
     /* A PUT may seem to change nothing only because the store lags: another registry may just have
      * written different fields. `revision` is etcd's revision at the renewal. So a PUT may skip its
      * transaction only if the store has reached `revision`. */
@@ -236,7 +236,7 @@ static void on_granted(void *context, const void *response, const struct rf_erro
     (void)response;
     struct rf_etcd_job *job = context;
     job->jobs->grants_count--;
-    if (failure != NULL) {
+    if (failure != nullptr) {
         job->granted[job->granting] = 0;
         take_failure(job, failure);
     } else {
@@ -248,7 +248,7 @@ static void on_committed(void *context, const void *message, const struct rf_err
 {
     struct rf_etcd_job *job = context;
     const Etcd__TxnResponse *response = message;
-    if (failure == NULL && !response->succeeded) {
+    if (failure == nullptr && !response->succeeded) {
         job->had_conflict = true;
         sync_to(job, job->revision + 1);
         return;
@@ -258,7 +258,7 @@ static void on_committed(void *context, const void *message, const struct rf_err
     if (job->writes) {
         memset(job->granted, 0, sizeof(job->granted));
     }
-    if (failure != NULL) {
+    if (failure != nullptr) {
         take_failure(job, failure);
     } else if (!job->writes) {
         succeed(job);
@@ -267,7 +267,7 @@ static void on_committed(void *context, const void *message, const struct rf_err
             revoke_unused(job->jobs, job->unused[i]);
         }
         job->is_committed = job->result.is_changed = true;
-        job->wait.revision = response->header != NULL ? response->header->revision : 0;
+        job->wait.revision = response->header != nullptr ? response->header->revision : 0;
         sync_to(job, job->wait.revision);
     }
 }
@@ -276,13 +276,13 @@ static void on_revoked(void *context, const void *message, const struct rf_error
 {
     struct rf_etcd_job *job = context;
     const Etcd__RevokeResponse *response = message;
-    if (failure != NULL && failure->code != RF_ENOTFOUND) {
+    if (failure != nullptr && failure->code != RF_ENOTFOUND) {
         take_failure(job, failure);
         return;
     }
     job->result.is_changed = true;
     job->wait.revision =
-        failure == NULL && response->header != NULL ? response->header->revision : 0;
+        failure == nullptr && response->header != nullptr ? response->header->revision : 0;
     sync_to(job, job->revision + 1);
 }
 
@@ -346,7 +346,7 @@ static void forget_used_leases(struct rf_etcd_job *job, const struct rf_etcd_pla
 {
     for (int kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
         const struct rf_etcd_entry *read = plan->steps[kind].before;
-        for (int grant = 0; read != NULL && grant < RF_ETCD_GRANTS_COUNT; grant++) {
+        for (int grant = 0; read != nullptr && grant < RF_ETCD_GRANTS_COUNT; grant++) {
             if (job->granted[grant] == read->lease) {
                 job->granted[grant] = 0;
             }
@@ -365,9 +365,9 @@ static bool make_plan(struct rf_etcd_job *job, struct rf_etcd_plan *plan)
                                   .now_ms = rf_clock_wall_ns() / RF_MS,
                                   .dead_lease = job->dead_lease};
     const struct rf_etcd_hold *hold = jobs->view->find_hold(jobs->view->source, plan->group);
-    const struct rf_etcd_kept *kept = hold != NULL ? rf_etcd_hold_find(hold, plan->id) : NULL;
-    plan->kept = kept != NULL && kept->lease.member.instance != 0 ? &kept->lease : NULL;
-    plan->has_unknown_members = hold != NULL && hold->unknown_count > 0;
+    const struct rf_etcd_kept *kept = hold != nullptr ? rf_etcd_hold_find(hold, plan->id) : nullptr;
+    plan->kept = kept != nullptr && kept->lease.member.instance != 0 ? &kept->lease : nullptr;
+    plan->has_unknown_members = hold != nullptr && hold->unknown_count > 0;
     job->outcome.code = jobs->plan(jobs, job, plan);
     forget_used_leases(job, plan);
     job->result.instance = plan->result.instance;
@@ -376,7 +376,7 @@ static bool make_plan(struct rf_etcd_job *job, struct rf_etcd_plan *plan)
     job->revision = rf_etcd_store_revision(plan->store);
     for (int kind = 0; kind < RF_ETCD_KINDS_COUNT && !plan->follows; kind++) {
         const struct rf_etcd_entry *read = plan->steps[kind].before;
-        if (read != NULL && read->mod_revision > job->wait.revision) {
+        if (read != nullptr && read->mod_revision > job->wait.revision) {
             /* If a client repeats a write, the plan changes nothing, but lookups may not show the
              * first write yet. So the job waits until lookups show the newest key that the plan has
              * read. */
@@ -422,7 +422,7 @@ static uint64_t review(struct rf_etcd_jobs *jobs, enum rf_etcd_job_state state, 
     const struct rf_etcd_view *view = jobs->view;
     uint64_t next_ns = UINT64_MAX;
     struct rf_etcd_job *next;
-    for (struct rf_etcd_job *job = first(jobs, state); job != NULL; job = next) {
+    for (struct rf_etcd_job *job = first(jobs, state); job != nullptr; job = next) {
         next = RF_LIST_NEXT(job, struct rf_etcd_job, link);
         const bool is_over =
             now_ns >= job->deadline_ns ||
@@ -444,7 +444,7 @@ static uint64_t review(struct rf_etcd_jobs *jobs, enum rf_etcd_job_state state, 
 /* Queued jobs come last, because the others may still request etcd leases. */
 static struct rf_etcd_job *next_ready(struct rf_etcd_jobs *jobs)
 {
-    if (first(jobs, RF_ETCD_JOB_READY) == NULL) {
+    if (first(jobs, RF_ETCD_JOB_READY) == nullptr) {
         activate_next(jobs);
     }
     return first(jobs, RF_ETCD_JOB_READY);
@@ -453,7 +453,7 @@ static struct rf_etcd_job *next_ready(struct rf_etcd_jobs *jobs)
 uint64_t rf_etcd_jobs_run(struct rf_etcd_jobs *jobs, const struct rf_etcd_view *view)
 {
     const uint64_t now_ns = rf_clock_ns();
-    if (jobs->view == NULL) {
+    if (jobs->view == nullptr) {
         jobs->view = view;
         jobs->random.state = rf_random_seed();
         jobs->renewals = (struct rf_etcd_renewals){
@@ -466,10 +466,10 @@ uint64_t rf_etcd_jobs_run(struct rf_etcd_jobs *jobs, const struct rf_etcd_view *
     const uint64_t give_up_ns = jobs->away_ns + AWAY_WAIT_MS * RF_MS;
     const bool is_waiting = !view->is_current && now_ns < give_up_ns;
     uint64_t next_ns = review(jobs, RF_ETCD_JOB_SYNCING, now_ns);
-    for (struct rf_etcd_job *job; !is_waiting && (job = next_ready(jobs)) != NULL;) {
-        if (job->order.write != NULL && !job->is_active && !job->is_renewed &&
+    for (struct rf_etcd_job *job; !is_waiting && (job = next_ready(jobs)) != nullptr;) {
+        if (job->order.write != nullptr && !job->is_active && !job->is_renewed &&
             rf_pending_write_is_abandoned(job->order.write)) {
-            job->result = (struct rf_lease_result){0};
+            job->result = (struct rf_lease_result){};
             job->outcome.code = -ECANCELED;
             finish(job);
         } else if (!view->is_current) {
@@ -489,9 +489,10 @@ uint64_t rf_etcd_jobs_run(struct rf_etcd_jobs *jobs, const struct rf_etcd_view *
 void rf_etcd_jobs_fini(struct rf_etcd_jobs *jobs)
 {
     for (int state = 0; state < RF_ETCD_JOB_STATES_COUNT; state++) {
-        for (struct rf_etcd_job *job; (job = first(jobs, (enum rf_etcd_job_state)state)) != NULL;) {
+        for (struct rf_etcd_job *job;
+             (job = first(jobs, (enum rf_etcd_job_state)state)) != nullptr;) {
             rf_list_remove(&jobs->lists[state], &job->link);
-            job->result = (struct rf_lease_result){0};
+            job->result = (struct rf_lease_result){};
             (void)rf_error_set(&job->outcome, -ESHUTDOWN, "this registry is shutting down");
             jobs->finish(jobs, job);
         }

@@ -85,13 +85,13 @@ static void admit(const struct rf_etcd_leases *self, struct rf_etcd_job *job,
 {
     struct rf_lease *lease = &job->order.request.lease;
     const struct rf_member *listed =
-        order->group != NULL ? rf_group_member(order->group, rf_slice_text(lease->member.id))
-                             : NULL;
-    const bool is_new = listed == NULL || listed->source != RF_MEMBER_ETCD ||
+        order->group != nullptr ? rf_group_member(order->group, rf_slice_text(lease->member.id))
+                                : nullptr;
+    const bool is_new = listed == nullptr || listed->source != RF_MEMBER_ETCD ||
                         !rf_member_state_is_running(listed->state);
     /* The catalog will see the vote that the group's seal gives to the member. */
     const char *stated = lease->member.placement;
-    if (stated == NULL) {
+    if (stated == nullptr) {
         lease->member.placement =
             rf_etcd_table_default_placement(&self->table, lease->member.group);
     }
@@ -106,16 +106,17 @@ static void admit(const struct rf_etcd_leases *self, struct rf_etcd_job *job,
 static bool submit(struct rf_lease_backend *backend, const struct rf_lease_order *order)
 {
     struct rf_etcd_leases *self = of_backend(backend);
-    struct rf_etcd_job *job = self->is_running ? rf_etcd_job_new(RF_ETCD_TASK_ORDER, order) : NULL;
-    if (job == NULL) {
-        (void)rf_error_set(order->write != NULL ? &order->write->result : NULL, -ENOMEM,
+    struct rf_etcd_job *job =
+        self->is_running ? rf_etcd_job_new(RF_ETCD_TASK_ORDER, order) : nullptr;
+    if (job == nullptr) {
+        (void)rf_error_set(order->write != nullptr ? &order->write->result : nullptr, -ENOMEM,
                            "this registry is out of memory or shutting down; retry on another");
         return false;
     }
     if (order->request.op == RF_LEASE_PUT) {
         admit(self, job, order);
     }
-    if (self->submitted.first == NULL) {
+    if (self->submitted.first == nullptr) {
         rf_loop_wake(self->loop);
     }
     rf_list_append(&self->submitted, &job->link);
@@ -156,8 +157,8 @@ static struct rf_lease_usage usage_of(const struct rf_etcd_leases *self,
 {
     const struct rf_etcd_record *record =
         rf_etcd_table_find(&self->table, request->member.group, request->member.id);
-    return rf_lease_usage_of(&self->table.accounts, record != NULL ? record->charges : NULL, known,
-                             request);
+    return rf_lease_usage_of(&self->table.accounts, record != nullptr ? record->charges : nullptr,
+                             known, request);
 }
 
 /* Checks the quota of the client's access token. The recorded usage does not include the writes
@@ -173,7 +174,8 @@ static int check_quota(struct rf_etcd_leases *self, struct rf_etcd_job *job,
         const struct rf_etcd_job *other = self->jobs.active[i];
         if (other != job && other->is_growing &&
             strcmp(other->order.request.lease.token, request->token) == 0) {
-            const struct rf_lease_usage pending = usage_of(self, &other->order.request.lease, NULL);
+            const struct rf_lease_usage pending =
+                usage_of(self, &other->order.request.lease, nullptr);
             usage.members_count += pending.adds_member;
             usage.points += pending.added_points;
         }
@@ -192,10 +194,10 @@ static uint64_t received_sequence(const struct rf_etcd_leases *self,
                                   const struct rf_lease_request *request, bool is_taken)
 {
     struct rf_etcd_instance *instance = rf_etcd_table_instance(&self->table, &request->lease);
-    if (instance != NULL && is_taken && request->sequence > instance->received_sequence) {
+    if (instance != nullptr && is_taken && request->sequence > instance->received_sequence) {
         instance->received_sequence = request->sequence;
     }
-    return instance != NULL ? instance->received_sequence : 0;
+    return instance != nullptr ? instance->received_sequence : 0;
 }
 
 /* Whether the group has leases, even displaced ones, or has had some until recently. Otherwise one
@@ -208,11 +210,11 @@ static bool has_leases(const struct rf_etcd_leases *self, const struct rf_etcd_p
     const struct rf_etcd_group *group = rf_etcd_store_group(plan->store, plan->group);
     const struct rf_etcd_entry *seal =
         rf_etcd_store_find(plan->store, RF_ETCD_SEAL, plan->group, "");
-    const struct departure *departure = rf_map_find(&self->departures, plan->group, NULL);
-    return (departure != NULL && rf_clock_ns() < departure->forget_ns) ||
-           (hold != NULL && hold->leases_count + hold->unknown_count > 0) ||
-           (group != NULL && (rf_tree_count(group->keys.trees[RF_ETCD_MEMBER]) > 0 ||
-                              rf_tree_count(group->keys.trees[RF_ETCD_STANDBY]) > 0)) ||
+    const struct departure *departure = rf_map_find(&self->departures, plan->group, nullptr);
+    return (departure != nullptr && rf_clock_ns() < departure->forget_ns) ||
+           (hold != nullptr && hold->leases_count + hold->unknown_count > 0) ||
+           (group != nullptr && (rf_tree_count(group->keys.trees[RF_ETCD_MEMBER]) > 0 ||
+                                 rf_tree_count(group->keys.trees[RF_ETCD_STANDBY]) > 0)) ||
            (rf_etcd_entry_is_valid(seal) && seal->mod_revision != seal->create_revision &&
             plan->now_ms < seal->value->seal.token + RESTART_S * UINT64_C(1000));
 }
@@ -226,7 +228,7 @@ static int plan_put(struct rf_etcd_leases *self, struct rf_etcd_job *job, struct
         (void)received_sequence(self, request, plan->is_renewal);
         return code;
     }
-    int refusal = job->order.request.lease.token != NULL ? check_quota(self, job, plan) : 0;
+    int refusal = job->order.request.lease.token != nullptr ? check_quota(self, job, plan) : 0;
     if (refusal == 0 && plan->needs_admission && job->refusal.code != 0 &&
         !(job->refuses_only_first && has_leases(self, plan))) {
         job->outcome = job->refusal;
@@ -241,7 +243,7 @@ static int plan_put(struct rf_etcd_leases *self, struct rf_etcd_job *job, struct
 static bool exceeds(const struct rf_etcd_leases *self, const struct rf_etcd_plan *plan,
                     enum rf_etcd_kind kind, size_t count_max)
 {
-    return plan->steps[kind].action == RF_ETCD_PUT && plan->steps[kind].before == NULL &&
+    return plan->steps[kind].action == RF_ETCD_PUT && plan->steps[kind].before == nullptr &&
            self->table.keys_counts[kind] >= count_max;
 }
 
@@ -249,7 +251,7 @@ static bool is_marked(const void *store, const struct rf_mark *named)
 {
     char buffer[RF_PIN_DIGITS + 1];
     return rf_etcd_store_find(store, rf_etcd_kind_of_mark(named->kind), named->group,
-                              rf_mark_subject(named, buffer)) != NULL;
+                              rf_mark_subject(named, buffer)) != nullptr;
 }
 
 static int plan_mark(struct rf_etcd_leases *self, struct rf_etcd_job *job,
@@ -262,10 +264,10 @@ static int plan_mark(struct rf_etcd_leases *self, struct rf_etcd_job *job,
     rf_etcd_plan_mark(plan, request);
     const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(&self->reader));
     int code = 0;
-    if (plan->steps[kind].action == RF_ETCD_PUT && plan->steps[kind].before == NULL) {
+    if (plan->steps[kind].action == RF_ETCD_PUT && plan->steps[kind].before == nullptr) {
         code = rf_lease_check_new_mark(
             mark, rf_lease_mark_is_listed(catalog, mark), self->table.keys_counts[kind],
-            group != NULL ? rf_tree_count(group->keys.trees[kind]) : 0, &job->outcome);
+            group != nullptr ? rf_tree_count(group->keys.trees[kind]) : 0, &job->outcome);
     }
     if (code == 0 && !request->is_forced && !job->result.is_changed) {
         code = rf_lease_marks_check(catalog, &(struct rf_mark_store){is_marked, plan->store}, mark,
@@ -309,7 +311,7 @@ static int plan_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job, struct r
         lock(self);
         const struct rf_etcd_record *record =
             rf_etcd_table_find(&self->table, plan->group, plan->id);
-        if (record != NULL) {
+        if (record != nullptr) {
             rf_etcd_record_plan(&self->table, record, plan, self->output);
         }
         unlock(self);
@@ -331,27 +333,27 @@ static void finish_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job)
     struct rf_pending_write *write = job->order.write;
     lock(self);
     struct rf_etcd_record *record = rf_etcd_table_find(&self->table, job->group, job->id);
-    if (write != NULL) {
+    if (write != nullptr) {
         write->result = job->outcome;
         write->lease_result = job->result;
         write->lease_result.is_confirmed = true;
         if (job->result.instance != 0) {
             (void)received_sequence(self, &job->order.request, true);
         }
-        if (!job->order.conclude(&job->order) && record != NULL) {
+        if (!job->order.conclude(&job->order) && record != nullptr) {
             (void)rf_etcd_record_revoke(&self->table, record, has_token, (char *)job->order.token);
             rf_loop_wake(self->loop);
         }
     } else if (job->task == RF_ETCD_TASK_RECORD) {
         self->record_jobs_count--;
-        if (job->outcome.code < 0 && record != NULL) {
+        if (job->outcome.code < 0 && record != nullptr) {
             self->records_ns = rf_clock_ns() + RECORD_RETRY_MS * RF_MS;
             rf_etcd_table_queue(&self->table, record, RF_ETCD_DUE, true);
         }
         rf_loop_wake(self->loop);
     }
     unlock(self);
-    if (write != NULL) {
+    if (write != nullptr) {
         rf_pending_write_complete(write);
     }
     free(job);
@@ -364,10 +366,10 @@ static bool add_job(struct rf_etcd_leases *self, enum rf_etcd_task task,
                     struct rf_lease_request request)
 {
     struct rf_etcd_job *job = rf_etcd_job_new(task, &(struct rf_lease_order){.request = request});
-    if (job != NULL) {
+    if (job != nullptr) {
         rf_etcd_jobs_add(&self->jobs, job, rf_map_hash(self->hash_seed, job->id, job->group));
     }
-    return job != NULL;
+    return job != nullptr;
 }
 
 static struct rf_lease_request naming(const char *group, const char *id)
@@ -383,7 +385,7 @@ static struct rf_lease_request naming(const char *group, const char *id)
 static void take_submitted(struct rf_etcd_leases *self)
 {
     struct rf_etcd_job *job;
-    while ((job = RF_LIST_POP(&self->submitted, struct rf_etcd_job, link)) != NULL) {
+    while ((job = RF_LIST_POP(&self->submitted, struct rf_etcd_job, link)) != nullptr) {
         const char *id = job->order.request.op == RF_LEASE_MARK ? "" : job->id;
         rf_etcd_jobs_add(&self->jobs, job, rf_map_hash(self->hash_seed, id, job->group));
     }
@@ -394,14 +396,14 @@ static void take_submitted(struct rf_etcd_leases *self)
 static uint64_t add_own_jobs(struct rf_etcd_leases *self, uint64_t now_ns)
 {
     struct rf_etcd_table *table = &self->table;
-    const bool has_checks = rf_etcd_table_first(table, RF_ETCD_CHECKED) != NULL;
+    const bool has_checks = rf_etcd_table_first(table, RF_ETCD_CHECKED) != nullptr;
     if (has_checks && now_ns >= self->presence_ns) {
         self->presence_ns = now_ns + PRESENCE_INTERVAL_MS * RF_MS;
         (void)add_job(self, RF_ETCD_TASK_PRESENCE, naming(RF_ETCD_CHECKERS, table->registry));
     }
     struct rf_etcd_record *record;
     while (now_ns >= self->records_ns && self->record_jobs_count < RECORD_JOBS_MAX &&
-           (record = rf_etcd_table_first(table, RF_ETCD_DUE)) != NULL &&
+           (record = rf_etcd_table_first(table, RF_ETCD_DUE)) != nullptr &&
            add_job(self, RF_ETCD_TASK_RECORD, naming(record->group, record->id))) {
         rf_etcd_table_queue(table, record, RF_ETCD_DUE, false);
         self->record_jobs_count++;
@@ -418,7 +420,7 @@ static void prolong_mark(struct rf_etcd_leases *self, const struct rf_etcd_keys 
     const struct rf_mark mark = rf_etcd_mark_of(entry);
     if (mark.kind == RF_MARK_REBALANCING_OFF
             ? rf_tree_count(keys->trees[RF_ETCD_MEMBER]) > 0
-            : rf_etcd_keys_find(keys, RF_ETCD_MEMBER, mark.id) != NULL) {
+            : rf_etcd_keys_find(keys, RF_ETCD_MEMBER, mark.id) != nullptr) {
         /* If memory is short, the next attempt is in an hour. */
         (void)add_job(self, RF_ETCD_TASK_MARK,
                       (struct rf_lease_request){.op = RF_LEASE_MARK, .mark = mark});
@@ -472,9 +474,9 @@ void rf_etcd_leases_note(struct rf_etcd_leases *self, const struct rf_etcd_entry
     lock(self);
     rf_etcd_table_note(&self->table, before, after);
     unlock(self);
-    if (after == NULL && before != NULL && before->kind == RF_ETCD_MEMBER) {
+    if (after == nullptr && before != nullptr && before->kind == RF_ETCD_MEMBER) {
         struct departure *departure =
-            RF_MUST(rf_map_get(&self->departures, sizeof(*departure), before->group, NULL));
+            RF_MUST(rf_map_get(&self->departures, sizeof(*departure), before->group, nullptr));
         departure->forget_ns = rf_clock_ns() + RESTART_S * RF_S;
     }
 }
@@ -521,7 +523,7 @@ struct rf_etcd_leases *rf_etcd_leases_new(struct rf_lease_source *source, const 
 
 void rf_etcd_leases_free(struct rf_etcd_leases *leases)
 {
-    if (leases != NULL) {
+    if (leases != nullptr) {
         rf_reader_fini(&leases->reader);
         rf_map_fini(&leases->departures);
         rf_etcd_table_fini(&leases->table);

@@ -25,7 +25,7 @@ const struct rf_etcd_entry *rf_etcd_plan_read(struct rf_etcd_plan *plan, enum rf
     if (step->action == RF_ETCD_UNREAD) {
         step->action = RF_ETCD_KEEP;
         step->before = rf_etcd_store_find(plan->store, kind, plan->group, plan->id);
-        step->lease = step->before != NULL ? step->before->lease : 0;
+        step->lease = step->before != nullptr ? step->before->lease : 0;
     }
     return step->before;
 }
@@ -34,10 +34,10 @@ void rf_etcd_plan_set(struct rf_etcd_plan *plan, enum rf_etcd_kind kind,
                       const union rf_etcd_value *value, int64_t lease)
 {
     struct rf_etcd_step *step = &plan->steps[kind];
-    const bool exists = rf_etcd_plan_read(plan, kind) != NULL;
-    step->action = value != NULL ? RF_ETCD_PUT : exists ? RF_ETCD_DELETE : RF_ETCD_KEEP;
-    step->value = value != NULL ? *value : (union rf_etcd_value){0};
-    step->lease = value != NULL ? lease : 0;
+    const bool exists = rf_etcd_plan_read(plan, kind) != nullptr;
+    step->action = value != nullptr ? RF_ETCD_PUT : exists ? RF_ETCD_DELETE : RF_ETCD_KEEP;
+    step->value = value != nullptr ? *value : (union rf_etcd_value){};
+    step->lease = value != nullptr ? lease : 0;
 }
 
 bool rf_etcd_plan_writes(const struct rf_etcd_plan *plan)
@@ -58,7 +58,7 @@ size_t rf_etcd_plan_unused_leases(const struct rf_etcd_plan *plan,
     size_t count = 0;
     for (int kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
         const struct rf_etcd_entry *before = plan->steps[kind].before;
-        bool is_unused = before != NULL && rf_etcd_lease_is_ours(before->lease) &&
+        bool is_unused = before != nullptr && rf_etcd_lease_is_ours(before->lease) &&
                          kind != RF_ETCD_CHECK && kind != RF_ETCD_VOTES &&
                          kind != RF_ETCD_SEQUENCE && kind != RF_ETCD_LOAD;
         for (int other = 0; is_unused && other < RF_ETCD_KINDS_COUNT; other++) {
@@ -80,7 +80,7 @@ static int64_t grant(struct rf_etcd_plan *plan, enum rf_etcd_grant which, uint32
 static const union rf_etcd_value *read_value(struct rf_etcd_plan *plan, enum rf_etcd_kind kind)
 {
     const struct rf_etcd_entry *entry = rf_etcd_plan_read(plan, kind);
-    return entry != NULL ? entry->value : NULL;
+    return entry != nullptr ? entry->value : nullptr;
 }
 
 /* ---- the instances of a member ---- */
@@ -111,24 +111,25 @@ static struct instances read_instances(struct rf_etcd_plan *plan)
 {
     const struct rf_etcd_entry *member = rf_etcd_plan_read(plan, RF_ETCD_MEMBER);
     const struct rf_etcd_entry *standby = rf_etcd_plan_read(plan, RF_ETCD_STANDBY);
-    struct instances all = {.is_foreign = member != NULL && !rf_etcd_entry_is_ours(member)};
+    struct instances all = {.is_foreign = member != nullptr && !rf_etcd_entry_is_ours(member)};
     if (rf_etcd_entry_is_ours(member)) {
         struct rf_lease fields = member->value->lease;
         const struct rf_etcd_verdict *check =
             rf_etcd_verdict_of(rf_etcd_plan_read(plan, RF_ETCD_CHECK), fields.member.instance);
         const union rf_etcd_value *stored = read_value(plan, RF_ETCD_SEQUENCE);
         uint64_t sequence = 0;
-        if (stored != NULL && stored->sequence.instance == fields.member.instance) {
+        if (stored != nullptr && stored->sequence.instance == fields.member.instance) {
             sequence = stored->sequence.number;
         }
         fields.member.load = rf_etcd_load_of(peek_load(plan), fields.member.instance);
-        fields.awaits_check =
-            fields.check != NULL && (check == NULL || check->failure == RF_FAILURE_NEVER_PASSED);
+        fields.awaits_check = fields.check != nullptr &&
+                              (check == nullptr || check->failure == RF_FAILURE_NEVER_PASSED);
         all.at[all.count++] = (struct instance){fields, sequence, member->lease, member, check};
     }
     if (rf_etcd_entry_is_ours(standby)) {
-        all.at[all.count++] = (struct instance){
-            standby->value->lease, standby->value->standby.sequence, standby->lease, standby, NULL};
+        all.at[all.count++] =
+            (struct instance){standby->value->lease, standby->value->standby.sequence,
+                              standby->lease, standby, nullptr};
     }
     return all;
 }
@@ -136,7 +137,7 @@ static struct instances read_instances(struct rf_etcd_plan *plan)
 /* Returns the instance to list, or NULL. */
 static const struct instance *choose_listed(const struct instances *all)
 {
-    const struct instance *listed = NULL;
+    const struct instance *listed = nullptr;
     uint64_t best = 0;
     for (const struct instance *at = all->at; !all->is_foreign && at < all->at + all->count; at++) {
         uint64_t rank = rf_lease_rank(&at->fields.member, at->fields.awaits_check);
@@ -155,7 +156,7 @@ static void update(struct rf_etcd_plan *plan, enum rf_etcd_kind kind, union rf_e
                    bool is_same, int64_t lease)
 {
     if (lease == 0 || !is_same || plan->steps[kind].lease != lease) {
-        rf_etcd_plan_set(plan, kind, lease != 0 ? &value : NULL, lease);
+        rf_etcd_plan_set(plan, kind, lease != 0 ? &value : nullptr, lease);
     }
 }
 
@@ -168,7 +169,7 @@ static void update_instance(struct rf_etcd_plan *plan, enum rf_etcd_kind kind,
     }
     const union rf_etcd_value *before = read_value(plan, kind);
     const bool is_same =
-        before != NULL && rf_lease_has_same_fields(&before->lease, &fields) &&
+        before != nullptr && rf_lease_has_same_fields(&before->lease, &fields) &&
         (kind == RF_ETCD_MEMBER || (before->standby.sequence == instance->sequence &&
                                     before->lease.awaits_check == fields.awaits_check));
     const union rf_etcd_value after = {.standby = {fields, instance->sequence}};
@@ -179,7 +180,7 @@ static void update_load(struct rf_etcd_plan *plan, const struct instance *listed
 {
     const struct rf_etcd_load load = {listed->fields.member.instance, listed->fields.member.load};
     const struct rf_etcd_entry *before = peek_load(plan);
-    if (before != NULL || load.load != 0) {
+    if (before != nullptr || load.load != 0) {
         (void)rf_etcd_plan_read(plan, RF_ETCD_LOAD);
         update(plan, RF_ETCD_LOAD, (union rf_etcd_value){.load = load},
                rf_etcd_load_of(before, load.instance) == load.load,
@@ -191,7 +192,7 @@ static void update_verdict(struct rf_etcd_plan *plan, struct rf_etcd_verdict ver
 {
     const struct rf_etcd_verdict *before =
         rf_etcd_verdict_of(rf_etcd_plan_read(plan, RF_ETCD_CHECK), verdict.instance);
-    const bool is_same = before != NULL && before->is_unhealthy == verdict.is_unhealthy &&
+    const bool is_same = before != nullptr && before->is_unhealthy == verdict.is_unhealthy &&
                          before->failure == verdict.failure &&
                          rf_text_is_equal(before->output, verdict.output);
     update(plan, RF_ETCD_CHECK, (union rf_etcd_value){.verdict = verdict}, is_same, lease);
@@ -201,7 +202,7 @@ static void update_sequence(struct rf_etcd_plan *plan, const struct instance *li
 {
     const struct rf_etcd_sequence sequence = {listed->fields.member.instance, listed->sequence};
     const union rf_etcd_value *before = read_value(plan, RF_ETCD_SEQUENCE);
-    const bool is_same = before != NULL && before->sequence.instance == sequence.instance &&
+    const bool is_same = before != nullptr && before->sequence.instance == sequence.instance &&
                          before->sequence.number == sequence.number;
     update(plan, RF_ETCD_SEQUENCE, (union rf_etcd_value){.sequence = sequence}, is_same,
            sequence.number != 0 ? listed->lease : 0);
@@ -217,15 +218,15 @@ static void write_listed(struct rf_etcd_plan *plan, const struct instance *liste
     update_instance(plan, RF_ETCD_MEMBER, listed);
     if (plan->steps[RF_ETCD_MEMBER].action != RF_ETCD_KEEP) {
         const union rf_etcd_value *before = read_value(plan, RF_ETCD_MEMBER);
-        const bool continues = fields->check != NULL && before != NULL &&
+        const bool continues = fields->check != nullptr && before != nullptr &&
                                rf_lease_is_same_target(&before->lease, fields);
         const union rf_etcd_value *votes = read_value(plan, RF_ETCD_VOTES);
-        rf_etcd_plan_set(plan, RF_ETCD_VOTES, continues ? votes : NULL, listed->lease);
-        if (continues && listed->check != NULL) {
+        rf_etcd_plan_set(plan, RF_ETCD_VOTES, continues ? votes : nullptr, listed->lease);
+        if (continues && listed->check != nullptr) {
             update_verdict(plan, *listed->check, listed->lease);
         } else {
             update_verdict(plan, (struct rf_etcd_verdict){.instance = fields->member.instance},
-                           fields->check != NULL && !fields->awaits_check ? listed->lease : 0);
+                           fields->check != nullptr && !fields->awaits_check ? listed->lease : 0);
         }
     }
     update_sequence(plan, listed);
@@ -237,17 +238,17 @@ static void write_listed(struct rf_etcd_plan *plan, const struct instance *liste
 static void write_instances(struct rf_etcd_plan *plan, const struct instances *all)
 {
     const struct instance *listed = choose_listed(all);
-    struct instance standby = {0};
+    struct instance standby = {};
     for (const struct instance *at = all->at; at < all->at + all->count; at++) {
         if (at != listed && at->fields.member.instance > standby.fields.member.instance) {
             standby = *at;
             standby.fields.awaits_check |=
-                at->fields.check != NULL && at->check != NULL && at->check->is_unhealthy;
+                at->fields.check != nullptr && at->check != nullptr && at->check->is_unhealthy;
         }
     }
     update_instance(plan, RF_ETCD_STANDBY, &standby);
     if (!all->is_foreign) {
-        write_listed(plan, listed != NULL ? listed : &(struct instance){0});
+        write_listed(plan, listed != nullptr ? listed : &(struct instance){});
     }
 }
 
@@ -255,7 +256,8 @@ static void write_instances(struct rf_etcd_plan *plan, const struct instances *a
 
 static bool is_deletion(const struct rf_etcd_tombstone *tombstone)
 {
-    return tombstone != NULL && tombstone->sequence == 0 && tombstone->reason != RF_REASON_EXPIRED;
+    return tombstone != nullptr && tombstone->sequence == 0 &&
+           tombstone->reason != RF_REASON_EXPIRED;
 }
 
 static const struct rf_etcd_tombstone *find_tombstone(struct rf_etcd_plan *plan, uint64_t instance)
@@ -275,21 +277,21 @@ static void set_tombstone(struct rf_etcd_plan *plan, uint64_t instance,
                                     : rf_etcd_ended_of(rf_etcd_plan_read(plan, RF_ETCD_ENDED));
     struct rf_etcd_tombstone *list = plan->tombstones;
     size_t count = 0;
-    for (size_t i = 0; before != NULL && i < before->count; i++) {
+    for (size_t i = 0; before != nullptr && i < before->count; i++) {
         if (before->tombstones[i].instance != instance) {
             list[count++] = before->tombstones[i];
         }
     }
-    if (added != NULL) {
+    if (added != nullptr) {
         if (count == RF_ETCD_NUMBERS_MAX) {
             memmove(list, list + 1, --count * sizeof(*list));
         }
         list[count++] = *added;
     }
-    ttl_s = before != NULL ? MAX(ttl_s, before->ttl_s) : ttl_s;
+    ttl_s = before != nullptr ? MAX(ttl_s, before->ttl_s) : ttl_s;
     const union rf_etcd_value after = {
         .ended = {.ttl_s = ttl_s, .tombstones = list, .count = count}};
-    rf_etcd_plan_set(plan, RF_ETCD_ENDED, count > 0 ? &after : NULL,
+    rf_etcd_plan_set(plan, RF_ETCD_ENDED, count > 0 ? &after : nullptr,
                      grant(plan, RF_ETCD_GRANT_ENDED, count > 0 ? rf_lease_tombstone_s(ttl_s) : 0));
 }
 
@@ -307,14 +309,14 @@ static void end_instance(struct rf_etcd_plan *plan, struct instances *all, struc
 /* The sequence of a kept instance has expired with its key. */
 static bool names_kept(const struct rf_lease *request, const struct rf_lease *kept)
 {
-    return kept != NULL && rf_lease_is_named(request, kept, 0);
+    return kept != nullptr && rf_lease_is_named(request, kept, 0);
 }
 
 /* A kept instance has no key to delete. Its tombstone makes the registries drop it. */
 static void end_kept(struct rf_etcd_plan *plan, struct rf_etcd_tombstone tombstone)
 {
     tombstone.instance = plan->kept->member.instance;
-    if (find_tombstone(plan, tombstone.instance) == NULL) {
+    if (find_tombstone(plan, tombstone.instance) == nullptr) {
         set_tombstone(plan, tombstone.instance, &tombstone, plan->kept->member.ttl_s);
     }
 }
@@ -344,7 +346,7 @@ static struct instance *gather_facts(struct rf_etcd_plan *plan, struct instances
     facts->now_ms = plan->now_ms;
     facts->assigned_instance = plan->now_ms - 1;
     for (struct instance *at = all->at; at < all->at + all->count; at++) {
-        if (facts->known == NULL && rf_lease_is_named(request, &at->fields, at->sequence)) {
+        if (facts->known == nullptr && rf_lease_is_named(request, &at->fields, at->sequence)) {
             facts->known = &at->fields;
             facts->known_sequence = at->sequence;
             own = at;
@@ -354,13 +356,13 @@ static struct instance *gather_facts(struct rf_etcd_plan *plan, struct instances
             facts->assigned_instance = MAX(facts->assigned_instance, at->fields.member.instance);
         }
     }
-    while (find_tombstone(plan, facts->assigned_instance + 1) != NULL) {
+    while (find_tombstone(plan, facts->assigned_instance + 1) != nullptr) {
         facts->assigned_instance++;
     }
     const struct rf_etcd_tombstone *tombstone = find_tombstone(plan, request->member.instance);
     facts->is_deleted = is_deletion(tombstone);
-    facts->may_be_listed = plan->has_unknown_members && tombstone == NULL;
-    facts->crashed_sequence = tombstone != NULL ? tombstone->sequence : 0;
+    facts->may_be_listed = plan->has_unknown_members && tombstone == nullptr;
+    facts->crashed_sequence = tombstone != nullptr ? tombstone->sequence : 0;
     return own;
 }
 
@@ -394,16 +396,16 @@ int rf_etcd_plan_put(struct rf_etcd_plan *plan, const struct rf_lease_request *r
     if (code < 0) {
         return code;
     }
-    if (facts.known == NULL) {
+    if (facts.known == nullptr) {
         continue_kept(plan->kept, &request->lease, &decision.lease.member);
     }
     const struct rf_member *member = &decision.lease.member;
     /* The instance returns after a crash or a revocation, perhaps within its close grace. */
-    const bool had_ended = find_tombstone(plan, member->instance) != NULL;
+    const bool had_ended = find_tombstone(plan, member->instance) != nullptr;
     if (had_ended) {
-        set_tombstone(plan, member->instance, NULL, 0);
+        set_tombstone(plan, member->instance, nullptr, 0);
     }
-    if (own->stored == NULL || had_ended || own->lease == plan->dead_lease ||
+    if (own->stored == nullptr || had_ended || own->lease == plan->dead_lease ||
         own->fields.member.ttl_s != member->ttl_s) {
         own->lease = RF_ETCD_NEW_LEASE(RF_ETCD_GRANT_MAIN);
     } else {
@@ -416,8 +418,9 @@ int rf_etcd_plan_put(struct rf_etcd_plan *plan, const struct rf_lease_request *r
     if (!plan->is_renewal || decision.skips_sequence) {
         own->sequence = request->sequence;
     }
-    all.count += own->stored == NULL;
-    if (own->stored == NULL || !rf_lease_is_same_target(&own->stored->value->lease, &own->fields)) {
+    all.count += own->stored == nullptr;
+    if (own->stored == nullptr ||
+        !rf_lease_is_same_target(&own->stored->value->lease, &own->fields)) {
         own = drop_superseded(&all, own);
     }
     write_instances(plan, &all);
@@ -425,7 +428,7 @@ int rf_etcd_plan_put(struct rf_etcd_plan *plan, const struct rf_lease_request *r
                                plan->steps[RF_ETCD_STANDBY].lease == own->lease)) {
         (void)grant(plan, RF_ETCD_GRANT_MAIN, member->ttl_s);
     }
-    plan->known = own->stored != NULL ? &own->stored->value->lease : NULL;
+    plan->known = own->stored != nullptr ? &own->stored->value->lease : nullptr;
     plan->follows = received_sequence != 0 && !decision.skips_sequence;
     plan->needs_admission = decision.needs_admission;
     plan->result = (struct rf_lease_result){.instance = member->instance, .ttl_s = member->ttl_s};
@@ -445,7 +448,7 @@ void rf_etcd_plan_delete(struct rf_etcd_plan *plan, const struct rf_lease_reques
             end_instance(plan, &all, &all.at[i], tombstone);
         }
     }
-    if (plan->kept != NULL && rf_lease_is_deleted_by(&request->lease.member, plan->kept)) {
+    if (plan->kept != nullptr && rf_lease_is_deleted_by(&request->lease.member, plan->kept)) {
         end_kept(plan, tombstone);
     }
     if (tombstone.instance != 0 && !is_deletion(find_tombstone(plan, tombstone.instance))) {
@@ -463,7 +466,7 @@ void rf_etcd_plan_refused(struct rf_etcd_plan *plan, const struct rf_lease_reque
     struct instances all = read_instances(plan);
     struct rf_lease_facts facts = {.received_sequence = received_sequence};
     struct instance *own = gather_facts(plan, &all, closed, &facts);
-    const bool is_kept = facts.known == NULL && names_kept(closed, plan->kept);
+    const bool is_kept = facts.known == nullptr && names_kept(closed, plan->kept);
     facts.known = is_kept ? plan->kept : facts.known;
     if (!rf_lease_has_crashed(request, &facts)) {
         return;
@@ -486,19 +489,19 @@ void rf_etcd_plan_refused(struct rf_etcd_plan *plan, const struct rf_lease_reque
 
 static bool is_revoked(const struct rf_map *revoked, const char *token)
 {
-    return token != NULL && rf_map_find(revoked, token, NULL) != NULL;
+    return token != nullptr && rf_map_find(revoked, token, nullptr) != nullptr;
 }
 
 void rf_etcd_plan_tidy(struct rf_etcd_plan *plan, const struct rf_map *revoked,
                        const struct rf_lease *passed)
 {
     const struct rf_etcd_ended *ended = rf_etcd_ended_of(rf_etcd_plan_read(plan, RF_ETCD_ENDED));
-    for (size_t i = 0; ended != NULL && i < ended->count; i++) {
+    for (size_t i = 0; ended != nullptr && i < ended->count; i++) {
         if (is_revoked(revoked, ended->tombstones[i].token)) {
-            set_tombstone(plan, ended->tombstones[i].instance, NULL, 0);
+            set_tombstone(plan, ended->tombstones[i].instance, nullptr, 0);
         }
     }
-    if (plan->kept != NULL && is_revoked(revoked, plan->kept->token)) {
+    if (plan->kept != nullptr && is_revoked(revoked, plan->kept->token)) {
         end_kept(plan, (struct rf_etcd_tombstone){.reason = RF_REASON_EXPIRED});
     }
     struct instances all = read_instances(plan);
@@ -506,7 +509,7 @@ void rf_etcd_plan_tidy(struct rf_etcd_plan *plan, const struct rf_map *revoked,
         struct instance *at = &all.at[i];
         if (is_revoked(revoked, at->fields.token)) {
             end_instance(plan, &all, at, (struct rf_etcd_tombstone){.reason = RF_REASON_EXPIRED});
-        } else if (passed != NULL && rf_lease_is_same_target(passed, &at->fields)) {
+        } else if (passed != nullptr && rf_lease_is_same_target(passed, &at->fields)) {
             at->fields.awaits_check = false;
         }
     }
@@ -523,11 +526,11 @@ void rf_etcd_plan_mark(struct rf_etcd_plan *plan, const struct rf_lease_request 
     if (requested->is_lifted) {
         const int64_t lease = plan->steps[kind].lease;
         plan->revocable = rf_etcd_lease_is_ours(lease) ? lease : 0;
-        rf_etcd_plan_set(plan, kind, NULL, 0);
+        rf_etcd_plan_set(plan, kind, nullptr, 0);
         return;
     }
     const struct rf_mark old =
-        entry != NULL ? rf_etcd_mark_of(entry) : (struct rf_mark){.is_lifted = true};
+        entry != nullptr ? rf_etcd_mark_of(entry) : (struct rf_mark){.is_lifted = true};
     const union rf_etcd_value next = {.mark = rf_mark_update(&old, requested, plan->now_ms)};
     if (rf_mark_compare(&old, &next.mark) != 0) {
         rf_etcd_plan_set(plan, kind, &next, grant(plan, RF_ETCD_GRANT_MAIN, MARK_TTL_S));
@@ -541,10 +544,11 @@ void rf_etcd_plan_mark(struct rf_etcd_plan *plan, const struct rf_lease_request 
 void rf_etcd_plan_keep_alive(struct rf_etcd_plan *plan, enum rf_etcd_kind kind, uint32_t ttl_s)
 {
     const struct rf_etcd_entry *entry = rf_etcd_plan_read(plan, kind);
-    if (entry != NULL && rf_etcd_lease_is_ours(entry->lease) && entry->lease != plan->dead_lease) {
+    if (entry != nullptr && rf_etcd_lease_is_ours(entry->lease) &&
+        entry->lease != plan->dead_lease) {
         plan->renewal = entry->lease;
     } else if (ttl_s > 0) {
-        rf_etcd_plan_set(plan, kind, &(union rf_etcd_value){0},
+        rf_etcd_plan_set(plan, kind, &(union rf_etcd_value){},
                          grant(plan, RF_ETCD_GRANT_MAIN, ttl_s));
     }
 }

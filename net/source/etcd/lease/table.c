@@ -39,7 +39,7 @@ struct rf_etcd_record *rf_etcd_table_find(const struct rf_etcd_table *table, con
 
 static const struct rf_lease *lease_of(const struct rf_etcd_instance *instance)
 {
-    return instance->entry != NULL ? &instance->entry->value->lease : NULL;
+    return instance->entry != nullptr ? &instance->entry->value->lease : nullptr;
 }
 
 struct rf_etcd_instance *rf_etcd_table_instance(const struct rf_etcd_table *table,
@@ -47,18 +47,18 @@ struct rf_etcd_instance *rf_etcd_table_instance(const struct rf_etcd_table *tabl
 {
     struct rf_etcd_record *record =
         rf_etcd_table_find(table, lease->member.group, lease->member.id);
-    for (size_t i = 0; record != NULL && i < 2; i++) {
+    for (size_t i = 0; record != nullptr && i < 2; i++) {
         const struct rf_lease *stored = lease_of(&record->instances[i]);
-        if (stored != NULL && stored->member.instance == lease->member.instance) {
+        if (stored != nullptr && stored->member.instance == lease->member.instance) {
             return &record->instances[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct rf_etcd_record *record_of(struct rf_list_link *link, enum rf_etcd_queue queue)
 {
-    return link != NULL ? RF_CONTAINER(link - queue, struct rf_etcd_record, links[0]) : NULL;
+    return link != nullptr ? RF_CONTAINER(link - queue, struct rf_etcd_record, links[0]) : nullptr;
 }
 
 struct rf_etcd_record *rf_etcd_table_first(const struct rf_etcd_table *table,
@@ -114,9 +114,9 @@ static struct rf_etcd_record *add_record(struct rf_etcd_table *table, const char
 {
     struct rf_etcd_record *record =
         rf_map_add(&table->records, offsetof(struct rf_etcd_record, id), id, group);
-    if (record == NULL) {
+    if (record == nullptr) {
         table->is_incomplete = true;
-        return NULL;
+        return nullptr;
     }
     record->group = record->key.group;
     return record;
@@ -124,16 +124,16 @@ static struct rf_etcd_record *add_record(struct rf_etcd_table *table, const char
 
 static bool is_lease(const struct rf_etcd_entry *entry)
 {
-    return entry != NULL && rf_etcd_kind_is_lease(entry->kind) && rf_etcd_entry_is_ours(entry);
+    return entry != nullptr && rf_etcd_kind_is_lease(entry->kind) && rf_etcd_entry_is_ours(entry);
 }
 
 static void mark_dirty(struct rf_etcd_table *table, const struct rf_etcd_entry *entry)
 {
     struct rf_etcd_record *record = rf_etcd_table_find(table, entry->group, entry->id);
-    if (record == NULL && (is_lease(entry) || entry->kind == RF_ETCD_ENDED)) {
+    if (record == nullptr && (is_lease(entry) || entry->kind == RF_ETCD_ENDED)) {
         record = add_record(table, entry->group, entry->id);
     }
-    if (record != NULL) {
+    if (record != nullptr) {
         rf_etcd_table_queue(table, record, RF_ETCD_DIRTY, true);
     }
 }
@@ -145,16 +145,16 @@ struct group_default {
 
 const char *rf_etcd_table_default_placement(const struct rf_etcd_table *table, const char *group)
 {
-    const struct group_default *item = rf_map_find(&table->defaults, group, NULL);
-    return item != NULL ? item->placement : NULL;
+    const struct group_default *item = rf_map_find(&table->defaults, group, nullptr);
+    return item != nullptr ? item->placement : nullptr;
 }
 
 /* If memory is short, the group's next seal tries again. */
 static void note_seal(struct rf_etcd_table *table, const char *group,
                       const struct rf_etcd_entry *seal)
 {
-    struct group_default *item = rf_map_get(&table->defaults, sizeof(*item), group, NULL);
-    if (item == NULL) {
+    struct group_default *item = rf_map_get(&table->defaults, sizeof(*item), group, nullptr);
+    if (item == nullptr) {
         return;
     }
     if (rf_etcd_entry_is_valid(seal) && seal->value->seal.digest != 0) {
@@ -167,8 +167,8 @@ static void note_seal(struct rf_etcd_table *table, const char *group,
 void rf_etcd_table_note(struct rf_etcd_table *table, const struct rf_etcd_entry *before,
                         const struct rf_etcd_entry *after)
 {
-    const struct rf_etcd_entry *entry = after != NULL ? after : before;
-    table->keys_counts[entry->kind] += (size_t)(after != NULL) - (size_t)(before != NULL);
+    const struct rf_etcd_entry *entry = after != nullptr ? after : before;
+    table->keys_counts[entry->kind] += (size_t)(after != nullptr) - (size_t)(before != nullptr);
     table->leases_count += (size_t)is_lease(after) - (size_t)is_lease(before);
     table->has_new_checkers |= entry->kind == RF_ETCD_REGISTRY;
     if (entry->kind == RF_ETCD_SEAL) {
@@ -182,9 +182,9 @@ void rf_etcd_table_keep(struct rf_etcd_table *table, const struct rf_etcd_entry 
 {
     mark_dirty(table, entry);
     struct rf_etcd_record *record = rf_etcd_table_find(table, entry->group, entry->id);
-    if (record != NULL) {
+    if (record != nullptr) {
         rf_etcd_entry_release(record->kept);
-        record->kept = is_kept ? rf_etcd_entry_retain(entry) : NULL;
+        record->kept = is_kept ? rf_etcd_entry_retain(entry) : nullptr;
     }
 }
 
@@ -199,11 +199,11 @@ static const char *token_at(const struct rf_etcd_record *record, size_t index)
     if (index < INSTANCE_TOKENS_COUNT) {
         const struct rf_etcd_entry *entry =
             index < 2 ? record->instances[index].entry : record->kept;
-        return entry != NULL ? entry->value->lease.token : NULL;
+        return entry != nullptr ? entry->value->lease.token : nullptr;
     }
     index -= INSTANCE_TOKENS_COUNT;
     const struct rf_etcd_ended *ended = rf_etcd_ended_of(record->ended);
-    return ended != NULL && index < ended->count ? ended->tombstones[index].token : NULL;
+    return ended != nullptr && index < ended->count ? ended->tombstones[index].token : nullptr;
 }
 
 /* A revocation is forgotten once it is done, because the name may return with a new secret. */
@@ -224,7 +224,7 @@ static void forget_revocations(struct rf_etcd_record *record)
 static void update_charges(struct rf_etcd_table *table, struct rf_etcd_record *record,
                            const struct rf_etcd_instance after[2], uint64_t now_ns)
 {
-    const bool is_departed = after[0].entry == NULL && after[1].entry == NULL;
+    const bool is_departed = after[0].entry == nullptr && after[1].entry == nullptr;
     if (is_departed &&
         rf_list_has(&table->queues[RF_ETCD_DEPARTED], &record->links[RF_ETCD_DEPARTED])) {
         return;
@@ -232,12 +232,12 @@ static void update_charges(struct rf_etcd_table *table, struct rf_etcd_record *r
     rf_lease_charge_clear(&table->accounts, &record->charges);
     for (size_t i = 0; i < 2; i++) {
         const struct rf_lease *lease = lease_of(is_departed ? &record->instances[i] : &after[i]);
-        if (lease != NULL) {
+        if (lease != nullptr) {
             rf_lease_charge_add(&table->accounts, &record->charges, lease, is_departed);
         }
     }
     record->departed_ns = now_ns;
-    rf_etcd_table_queue(table, record, RF_ETCD_DEPARTED, is_departed && record->charges != NULL);
+    rf_etcd_table_queue(table, record, RF_ETCD_DEPARTED, is_departed && record->charges != nullptr);
 }
 
 /* Returns the new state of record->instances[index]. A standby is checked until its first pass. */
@@ -248,23 +248,23 @@ static struct rf_etcd_instance read_instance(const struct rf_etcd_table *table,
     const struct rf_etcd_entry *entry = rf_etcd_store_find(
         store, index == 0 ? RF_ETCD_MEMBER : RF_ETCD_STANDBY, record->group, record->id);
     if (!rf_etcd_entry_is_ours(entry)) {
-        return (struct rf_etcd_instance){0};
+        return (struct rf_etcd_instance){};
     }
     struct rf_etcd_instance instance = {.entry = rf_etcd_entry_retain(entry)};
     for (const struct rf_etcd_instance *old = record->instances; old < record->instances + 2;
          old++) {
-        if (old->entry != NULL && old->entry->lease == entry->lease &&
+        if (old->entry != nullptr && old->entry->lease == entry->lease &&
             rf_text_is_equal(lease_of(old)->token, entry->value->lease.token)) {
             instance.received_sequence = old->received_sequence;
         }
     }
     const struct rf_lease *lease = &entry->value->lease;
-    if (lease->check != NULL && (index == 0 || lease->awaits_check)) {
+    if (lease->check != nullptr && (index == 0 || lease->awaits_check)) {
         const struct rf_etcd_instance *old = &record->instances[index];
         const struct rf_etcd_assignment assignment =
             rf_etcd_assignment_of(store, entry, table->registry);
         instance.check = rf_alloc(sizeof(*instance.check));
-        *instance.check = old->check != NULL && rf_lease_is_same_target(lease_of(old), lease)
+        *instance.check = old->check != nullptr && rf_lease_is_same_target(lease_of(old), lease)
                               ? *old->check
                               : (struct rf_etcd_check){.own = assignment.verdict};
         instance.check->assignment = assignment;
@@ -282,18 +282,18 @@ static void update_record(struct rf_etcd_table *table, struct rf_etcd_record *re
     update_charges(table, record, after, now_ns);
     release_keys(record);
     memcpy(record->instances, after, sizeof(after));
-    record->ended = ended != NULL ? rf_etcd_entry_retain(ended) : NULL;
+    record->ended = ended != nullptr ? rf_etcd_entry_retain(ended) : nullptr;
     forget_revocations(record);
 
-    const bool is_checked = after[0].check != NULL || after[1].check != NULL;
+    const bool is_checked = after[0].check != nullptr || after[1].check != nullptr;
     table->checks_version +=
         is_checked || rf_list_has(&table->queues[RF_ETCD_CHECKED], &record->links[RF_ETCD_CHECKED]);
     rf_etcd_table_queue(table, record, RF_ETCD_CHECKED, is_checked);
     rf_etcd_table_queue(table, record, RF_ETCD_DIRTY, false);
     rf_etcd_table_queue(table, record, RF_ETCD_DUE,
-                        is_checked || after[1].entry != NULL || record->revoked.table.count > 0);
-    if (after[0].entry == NULL && after[1].entry == NULL && ended == NULL && record->kept == NULL &&
-        record->charges == NULL) {
+                        is_checked || after[1].entry != nullptr || record->revoked.table.count > 0);
+    if (after[0].entry == nullptr && after[1].entry == nullptr && ended == nullptr &&
+        record->kept == nullptr && record->charges == nullptr) {
         free_record(table, record);
     }
 }
@@ -313,15 +313,16 @@ bool rf_etcd_table_update(struct rf_etcd_table *table, const struct rf_etcd_stor
                           uint64_t now_ns)
 {
     struct rf_etcd_record *record = rf_etcd_table_first(table, RF_ETCD_CHECKED);
-    for (; table->has_new_checkers && record != NULL; record = next_checked(record)) {
+    for (; table->has_new_checkers && record != nullptr; record = next_checked(record)) {
         rf_etcd_table_queue(table, record, RF_ETCD_DIRTY, true);
     }
     table->has_new_checkers = false;
     for (int i = 0; i < UPDATES_PER_CALL_MAX; i++) {
         struct rf_etcd_record *oldest = rf_etcd_table_first(table, RF_ETCD_DEPARTED);
-        if ((record = rf_etcd_table_first(table, RF_ETCD_DIRTY)) != NULL) {
+        if ((record = rf_etcd_table_first(table, RF_ETCD_DIRTY)) != nullptr) {
             update_record(table, record, store, now_ns);
-        } else if (oldest != NULL && now_ns - oldest->departed_ns >= RF_LEASES_DEPARTED_S * RF_S) {
+        } else if (oldest != nullptr &&
+                   now_ns - oldest->departed_ns >= RF_LEASES_DEPARTED_S * RF_S) {
             rf_etcd_table_queue(table, oldest, RF_ETCD_DEPARTED, false);
             update_record(table, oldest, store, now_ns);
         } else {
@@ -352,12 +353,13 @@ void rf_etcd_record_plan(const struct rf_etcd_table *table, const struct rf_etcd
 {
     const struct rf_etcd_check *check = record->instances[0].check;
     const struct rf_etcd_check *standby = record->instances[1].check;
-    const bool has_passed =
-        standby != NULL && standby->own.has_passed && standby->own.state == RF_LEASE_CHECK_PASSES;
-    rf_etcd_plan_tidy(plan, &record->revoked, has_passed ? lease_of(&record->instances[1]) : NULL);
-    if (check != NULL && !rf_etcd_plan_writes(plan)) {
+    const bool has_passed = standby != nullptr && standby->own.has_passed &&
+                            standby->own.state == RF_LEASE_CHECK_PASSES;
+    rf_etcd_plan_tidy(plan, &record->revoked,
+                      has_passed ? lease_of(&record->instances[1]) : nullptr);
+    if (check != nullptr && !rf_etcd_plan_writes(plan)) {
         struct rf_lease_check_result own = own_result(check);
-        own.output = check->output[0] != '\0' ? strcpy(output, check->output) : NULL;
+        own.output = check->output[0] != '\0' ? strcpy(output, check->output) : nullptr;
         rf_etcd_plan_vote(plan, lease_of(&record->instances[0]), table->registry, &own);
     }
 }
@@ -370,8 +372,9 @@ bool rf_etcd_record_revoke(struct rf_etcd_table *table, struct rf_etcd_record *r
     bool is_affected = false;
     for (size_t i = 0; i < TOKENS_MAX; i++) {
         const char *token = token_at(record, i);
-        if (token != NULL && is_revoked(context, token, record->group)) {
-            (void)RF_MUST(rf_map_get(&record->revoked, sizeof(struct revoked_token), token, NULL));
+        if (token != nullptr && is_revoked(context, token, record->group)) {
+            (void)RF_MUST(
+                rf_map_get(&record->revoked, sizeof(struct revoked_token), token, nullptr));
             is_affected |= i < INSTANCE_TOKENS_COUNT;
             rf_etcd_table_queue(table, record, RF_ETCD_DUE, true);
         }
@@ -407,10 +410,10 @@ void rf_etcd_table_visit_checks(const struct rf_etcd_table *table, rf_leases_vis
                                 void *context)
 {
     for (const struct rf_etcd_record *record = rf_etcd_table_first(table, RF_ETCD_CHECKED);
-         record != NULL; record = next_checked(record)) {
+         record != nullptr; record = next_checked(record)) {
         for (size_t i = 0; i < 2; i++) {
             const struct rf_etcd_check *check = record->instances[i].check;
-            if (check != NULL &&
+            if (check != nullptr &&
                 (check->assignment.is_assigned || check->own.state != RF_LEASE_CHECK_PASSES)) {
                 const struct rf_lease_check_result own = own_result(check);
                 struct rf_lease lease = record->instances[i].entry->value->lease;
@@ -428,12 +431,12 @@ void rf_etcd_table_report(struct rf_etcd_table *table, const struct rf_lease *le
     struct rf_etcd_record *record =
         rf_etcd_table_find(table, lease->member.group, lease->member.id);
     const struct rf_etcd_instance *instance = rf_etcd_table_instance(table, lease);
-    struct rf_etcd_check *check = instance != NULL ? instance->check : NULL;
-    if (check != NULL && rf_lease_is_same_target(lease_of(instance), lease)) {
+    struct rf_etcd_check *check = instance != nullptr ? instance->check : nullptr;
+    if (check != nullptr && rf_lease_is_same_target(lease_of(instance), lease)) {
         check->own = *result;
-        check->own.output = NULL;
+        check->own.output = nullptr;
         (void)snprintf(check->output, sizeof(check->output), "%s",
-                       result->output != NULL ? result->output : "");
+                       result->output != nullptr ? result->output : "");
         rf_etcd_table_queue(table, record, RF_ETCD_DUE, true);
     }
 }

@@ -33,10 +33,10 @@ static uint64_t voter_of(const char *registry)
 
 static struct checkers find_checkers(const struct rf_etcd_store *store)
 {
-    struct checkers checkers = {0};
+    struct checkers checkers = {};
     const struct rf_etcd_group *group = rf_etcd_store_group(store, RF_ETCD_CHECKERS);
     RF_TREE_EACH(struct rf_etcd_entry, entry,
-                 group != NULL ? group->keys.trees[RF_ETCD_REGISTRY] : NULL) {
+                 group != nullptr ? group->keys.trees[RF_ETCD_REGISTRY] : nullptr) {
         if (checkers.count < RF_ETCD_NUMBERS_MAX && rf_etcd_lease_is_ours(entry->lease)) {
             checkers.names[checkers.count++] = entry->id;
         }
@@ -47,7 +47,7 @@ static struct checkers find_checkers(const struct rf_etcd_store *store)
 /* Returns 0 if the registry has not voted. */
 static uint64_t find_vote(const struct rf_etcd_votes *votes, const char *registry)
 {
-    for (size_t i = 0; votes != NULL && i < votes->count; i++) {
+    for (size_t i = 0; votes != nullptr && i < votes->count; i++) {
         if (votes->numbers[i] >> VOTER_SHIFT == voter_of(registry)) {
             return votes->numbers[i];
         }
@@ -57,11 +57,11 @@ static uint64_t find_vote(const struct rf_etcd_votes *votes, const char *registr
 
 static struct rf_lease_check_result result_of(const struct rf_etcd_verdict *verdict)
 {
-    const bool is_failing = verdict != NULL && verdict->is_unhealthy;
+    const bool is_failing = verdict != nullptr && verdict->is_unhealthy;
     return (struct rf_lease_check_result){
         .state = is_failing ? RF_LEASE_CHECK_FAILS : RF_LEASE_CHECK_PASSES,
         .is_timeout = is_failing && verdict->failure == RF_FAILURE_TIMEOUT,
-        .has_passed = verdict != NULL && verdict->failure != RF_FAILURE_NEVER_PASSED,
+        .has_passed = verdict != nullptr && verdict->failure != RF_FAILURE_NEVER_PASSED,
     };
 }
 
@@ -116,14 +116,14 @@ static bool plan_verdict(struct rf_etcd_plan *plan, const struct rf_etcd_entry *
         after.failure = !old.has_passed ? RF_FAILURE_NEVER_PASSED
                         : is_timeout    ? RF_FAILURE_TIMEOUT
                                         : RF_FAILURE_ERROR;
-        after.output = own->output != NULL || !was_failing ? own->output : before->output;
+        after.output = own->output != nullptr || !was_failing ? own->output : before->output;
     }
     if (is_failing || was_failing) {
         after.reason = is_failing ? RF_REASON_CHECK_FAILED : RF_REASON_RECOVERED;
         after.since_ms = is_failing && was_failing ? before->since_ms : plan->now_ms;
     }
-    if (before == NULL ? is_failing || (own->has_passed && own->state == RF_LEASE_CHECK_PASSES)
-                       : is_failing != was_failing || after.failure != before->failure) {
+    if (before == nullptr ? is_failing || (own->has_passed && own->state == RF_LEASE_CHECK_PASSES)
+                          : is_failing != was_failing || after.failure != before->failure) {
         rf_etcd_plan_set(plan, RF_ETCD_CHECK, &(union rf_etcd_value){.verdict = after},
                          member->lease);
     }
@@ -145,8 +145,8 @@ static void plan_votes(struct rf_etcd_plan *plan, const struct rf_etcd_entry *me
         }
     }
     if (after.count == 0) {
-        rf_etcd_plan_set(plan, RF_ETCD_VOTES, NULL, 0);
-    } else if (before == NULL || before->count != after.count ||
+        rf_etcd_plan_set(plan, RF_ETCD_VOTES, nullptr, 0);
+    } else if (before == nullptr || before->count != after.count ||
                memcmp(before->numbers, after.numbers, after.count * sizeof(uint64_t)) != 0) {
         rf_etcd_plan_set(plan, RF_ETCD_VOTES, &(union rf_etcd_value){.votes = after},
                          member->lease);
@@ -157,7 +157,7 @@ void rf_etcd_plan_vote(struct rf_etcd_plan *plan, const struct rf_lease *checked
                        const char *registry, const struct rf_lease_check_result *own)
 {
     const struct rf_etcd_entry *member = rf_etcd_plan_read(plan, RF_ETCD_MEMBER);
-    if (!rf_etcd_entry_is_ours(member) || member->value->lease.check == NULL ||
+    if (!rf_etcd_entry_is_ours(member) || member->value->lease.check == nullptr ||
         !rf_lease_is_same_target(&member->value->lease, checked)) {
         return;
     }
@@ -165,7 +165,7 @@ void rf_etcd_plan_vote(struct rf_etcd_plan *plan, const struct rf_lease *checked
         rf_etcd_votes_of(rf_etcd_plan_read(plan, RF_ETCD_VOTES), checked->member.instance);
     const struct checkers checkers = find_checkers(plan->store);
     uint64_t votes[RF_ETCD_NUMBERS_MAX];
-    struct tally tally = {0};
+    struct tally tally = {};
     bool is_checker = false;
     for (size_t i = 0; i < checkers.count; i++) {
         votes[i] = find_vote(stored, checkers.names[i]);

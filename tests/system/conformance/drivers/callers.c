@@ -60,7 +60,7 @@ static void *call_repeatedly(void *context)
         require(code == 0, error);
         check_answer(caller);
     }
-    return NULL;
+    return nullptr;
 }
 
 static void submit(struct caller *caller)
@@ -90,7 +90,7 @@ static void *run_event_loop(void *context)
             submit(completion.user);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void start_caller(size_t index, bool has_threads)
@@ -98,7 +98,7 @@ static void start_caller(size_t index, bool has_threads)
     struct caller *caller = &callers[index];
     caller->position = index;
     if (has_threads || index == 0) {
-        const int code = pthread_create(&caller->thread, NULL,
+        const int code = pthread_create(&caller->thread, nullptr,
                                         has_threads ? call_repeatedly : run_event_loop, caller);
         require(code == 0, "a thread could not be started");
     }
@@ -134,7 +134,7 @@ int main(int argc, char **argv)
 
     size_t count = 0;
     char line[32];
-    while (fgets(line, sizeof(line), stdin) != NULL) {
+    while (fgets(line, sizeof(line), stdin) != nullptr) {
         size_t wanted = 0;
         if (sscanf(line, "callers %zu", &wanted) != 1) {
             await_progress(count);
@@ -148,7 +148,7 @@ int main(int argc, char **argv)
     }
     is_stopping = true;
     for (size_t i = 0; i < count && (has_threads || i == 0); i++) {
-        (void)pthread_join(callers[i].thread, NULL);
+        (void)pthread_join(callers[i].thread, nullptr);
     }
     regfast_close(client);
     return 0;

@@ -31,7 +31,7 @@ static char *word(void)
 
 static uint32_t number(void)
 {
-    return (uint32_t)strtoul(word(), NULL, 10);
+    return (uint32_t)strtoul(word(), nullptr, 10);
 }
 
 static struct regfast_key hex_key(void)
@@ -39,7 +39,7 @@ static struct regfast_key hex_key(void)
     char *text = word();
     const size_t size = strlen(text) / 2;
     for (size_t i = 0; i < size; i++) {
-        text[i] = (char)strtoul((char[]){text[2 * i], text[2 * i + 1], '\0'}, NULL, 16);
+        text[i] = (char)strtoul((char[]){text[2 * i], text[2 * i + 1], '\0'}, nullptr, 16);
     }
     return (struct regfast_key){text, size};
 }
@@ -61,8 +61,8 @@ static int run_remote(void)
     const uint32_t count = number();
     const struct regfast_key key = hex_key();
     const int code =
-        count == 1 ? regfast_match(client, group, key.data, key.size, owners, NULL, 0)
-                   : regfast_owners(client, group, key.data, key.size, count, owners, NULL, 0);
+        count == 1 ? regfast_match(client, group, key.data, key.size, owners, nullptr, 0)
+                   : regfast_owners(client, group, key.data, key.size, count, owners, nullptr, 0);
     if (code >= 0) {
         printf("%s ", regfast_cluster_state_name(regfast_last_cluster_state(client)));
     }
@@ -90,7 +90,7 @@ static int run_choose(void)
     const int code =
         is_local
             ? regfast_local_match_with(reader, key.data, key.size, &options, &choice)
-            : regfast_match_with(client, group, key.data, key.size, &options, &choice, NULL, 0);
+            : regfast_match_with(client, group, key.data, key.size, &options, &choice, nullptr, 0);
     if (code == 0) {
         print_owners(&choice.member, 1);
         printf(" %s %s", choice.is_owner ? "owner" : "copy", choice.zone);
@@ -108,20 +108,20 @@ static int run_across(void)
         owners, is_local
                     ? regfast_local_owners_across_zones(reader, key.data, key.size, count, owners)
                     : regfast_owners_across_zones(client, group, key.data, key.size, count, owners,
-                                                  NULL, 0));
+                                                  nullptr, 0));
 }
 
 static int run_watch(void)
 {
-    int code = regfast_watch(client, group, &watch, NULL, 0);
+    int code = regfast_watch(client, group, &watch, nullptr, 0);
     if (code < 0) {
         return code;
     }
-    code = regfast_watch_wait(watch, 0, TIMEOUT_MS, NULL, 0);
+    code = regfast_watch_wait(watch, 0, TIMEOUT_MS, nullptr, 0);
     if (code < 0) {
         return code;
     }
-    return regfast_reader_new(watch, &reader, NULL, 0);
+    return regfast_reader_new(watch, &reader, nullptr, 0);
 }
 
 static int run_status(void)
@@ -150,18 +150,18 @@ static int run_owns(void)
 
 static int run_track(void)
 {
-    return regfast_tracker_new(watch, word(), &tracker, NULL, 0);
+    return regfast_tracker_new(watch, word(), &tracker, nullptr, 0);
 }
 
 static int run_moves(void)
 {
-    struct regfast_moves *moves = NULL;
+    struct regfast_moves *moves = nullptr;
     const int code = regfast_tracker_next(tracker, &moves);
     for (uint8_t key = 0; code == 1 && key < KEYS_COUNT; key++) {
-        if (regfast_moves_lost(moves, &key, 1) != NULL) {
+        if (regfast_moves_lost(moves, &key, 1) != nullptr) {
             printf(" -%02x", key);
         }
-        if (regfast_moves_gained(moves, &key, 1) != NULL) {
+        if (regfast_moves_gained(moves, &key, 1) != nullptr) {
             printf(" +%02x", key);
         }
     }
@@ -211,13 +211,13 @@ static double now_s(void)
 static void *serve(void *context)
 {
     struct regfast_reader *own_reader;
-    if (regfast_reader_new(watch, &own_reader, NULL, 0) < 0) {
+    if (regfast_reader_new(watch, &own_reader, nullptr, 0) < 0) {
         abort();
     }
     const double start_s = now_s();
     for (uint64_t count = 0; atomic_load(&traffic.is_running);) {
         if ((double)count >= (now_s() - start_s) * traffic.rate) {
-            nanosleep(&(struct timespec){.tv_nsec = 5000000}, NULL);
+            nanosleep(&(struct timespec){.tv_nsec = 5000000}, nullptr);
             continue;
         }
         count++;
@@ -236,7 +236,7 @@ static void *serve(void *context)
 static void stop_traffic(void)
 {
     if (atomic_exchange(&traffic.is_running, false)) {
-        pthread_join(traffic.thread, NULL);
+        pthread_join(traffic.thread, nullptr);
     }
 }
 
@@ -245,11 +245,11 @@ static int run_serve(void)
     stop_traffic();
     traffic.rate = number();
     for (traffic.keys_count = 0;
-         rest != NULL && rest[0] != '\0' && traffic.keys_count < KEYS_COUNT;) {
+         rest != nullptr && rest[0] != '\0' && traffic.keys_count < KEYS_COUNT;) {
         traffic.keys[traffic.keys_count++] = *(const uint8_t *)hex_key().data;
     }
     atomic_store(&traffic.is_running, true);
-    return -pthread_create(&traffic.thread, NULL, serve, NULL);
+    return -pthread_create(&traffic.thread, nullptr, serve, nullptr);
 }
 
 static int run_rebalance(void)
@@ -264,7 +264,7 @@ static int run_rebalance(void)
 static int run_register(void)
 {
     struct regfast_lease_options lease = {.size = sizeof(lease),
-                                          .no_discovery = getenv("RF_NO_DISCOVERY") != NULL};
+                                          .no_discovery = getenv("RF_NO_DISCOVERY") != nullptr};
     struct regfast_register_options options = {
         .size = sizeof(options), .group = group, .registries = registries, .lease = &lease};
     options.id = word();
@@ -280,11 +280,11 @@ static int run_register(void)
     }
     options.load_interval_ms = load_interval_ms;
     options.rebalance_hold_ms = rebalance_hold_ms;
-    options.rebalance_watch = rebalance_hold_ms > 0 ? watch : NULL;
+    options.rebalance_watch = rebalance_hold_ms > 0 ? watch : nullptr;
     stop_traffic();
     snprintf(own_id, sizeof(own_id), "%s", options.id);
     regfast_registration_free(registration);
-    return regfast_register(&options, &registration, NULL, 0);
+    return regfast_register(&options, &registration, nullptr, 0);
 }
 
 static int run_state(void)
@@ -295,12 +295,12 @@ static int run_state(void)
 
 static int run_weight(void)
 {
-    return regfast_set_weight(registration, number(), NULL, 0);
+    return regfast_set_weight(registration, number(), nullptr, 0);
 }
 
 static int run_healthy(void)
 {
-    return regfast_set_healthy(registration, (int)number(), NULL, 0);
+    return regfast_set_healthy(registration, (int)number(), nullptr, 0);
 }
 
 static int run_received(void)
@@ -311,7 +311,7 @@ static int run_received(void)
 
 static int run_leave(void)
 {
-    return regfast_drain_and_leave(registration, 100, TIMEOUT_MS, NULL, 0);
+    return regfast_drain_and_leave(registration, 100, TIMEOUT_MS, nullptr, 0);
 }
 
 static int run(const char *name)
@@ -369,17 +369,17 @@ int main(int argc, char **argv)
     const struct regfast_options options = {
         .size = sizeof(options),
         .background = 1,
-        .in_order = getenv("RF_RANDOM_ORDER") == NULL,
-        .max_copy_memory = memory != NULL ? strtoull(memory, NULL, 10) : 0,
-        .no_discovery = getenv("RF_NO_DISCOVERY") != NULL,
-        .heartbeat_ms = heartbeat != NULL ? (uint32_t)strtoul(heartbeat, NULL, 10) : 500};
-    if (argc != 3 || regfast_open(argv[1], &options, &client, NULL, 0) < 0) {
+        .in_order = getenv("RF_RANDOM_ORDER") == nullptr,
+        .max_copy_memory = memory != nullptr ? strtoull(memory, nullptr, 10) : 0,
+        .no_discovery = getenv("RF_NO_DISCOVERY") != nullptr,
+        .heartbeat_ms = heartbeat != nullptr ? (uint32_t)strtoul(heartbeat, nullptr, 10) : 500};
+    if (argc != 3 || regfast_open(argv[1], &options, &client, nullptr, 0) < 0) {
         return 2;
     }
     registries = argv[1];
     group = argv[2];
     char line[LINE_SIZE];
-    while ((rest = fgets(line, sizeof(line), stdin)) != NULL) {
+    while ((rest = fgets(line, sizeof(line), stdin)) != nullptr) {
         const int code = run(word());
         if (code < 0) {
             printf("error %s", error_name(code));

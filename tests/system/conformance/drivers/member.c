@@ -56,7 +56,7 @@ static void fail_to_send(void *context, struct regfast_message *message)
 static const char *next_word(char **rest)
 {
     const char *word = strsep(rest, " \n");
-    return word != NULL ? word : "";
+    return word != nullptr ? word : "";
 }
 
 static int join(char *words)
@@ -69,14 +69,14 @@ static int join(char *words)
     own.exclusive = &exclusive;
     own.id = next_word(&words);
     own.addr = next_word(&words);
-    own.handover_timeout_ms = 1000 * (uint32_t)strtoul(next_word(&words), NULL, 10);
+    own.handover_timeout_ms = 1000 * (uint32_t)strtoul(next_word(&words), nullptr, 10);
     exclusive.secret = next_word(&words);
     exclusive.second_secret = next_word(&words);
     const char *parts = next_word(&words);
-    exclusive.pack = strstr(parts, "map") != NULL ? pack : NULL;
-    exclusive.reset = strstr(parts, "reset") != NULL ? ignore_loss : NULL;
-    exclusive.conflict = strstr(parts, "conflict") != NULL ? ignore_loss : NULL;
-    return regfast_register(&own, &member, NULL, 0);
+    exclusive.pack = strstr(parts, "map") != nullptr ? pack : nullptr;
+    exclusive.reset = strstr(parts, "reset") != nullptr ? ignore_loss : nullptr;
+    exclusive.conflict = strstr(parts, "conflict") != nullptr ? ignore_loss : nullptr;
+    return regfast_register(&own, &member, nullptr, 0);
 }
 
 static int run(char *words)
@@ -86,13 +86,13 @@ static int run(char *words)
         return join(words);
     }
     if (strcmp(command, "ready") == 0) {
-        return regfast_exclusive_ready(member, NULL, 0);
+        return regfast_exclusive_ready(member, nullptr, 0);
     }
     if (strcmp(command, "leave") == 0) {
-        return regfast_drain_and_leave(member, DRAIN_MS, LEAVE_TIMEOUT_MS, NULL, 0);
+        return regfast_drain_and_leave(member, DRAIN_MS, LEAVE_TIMEOUT_MS, nullptr, 0);
     }
     if (strcmp(command, "leave-now") == 0) {
-        return regfast_leave(member, LEAVE_TIMEOUT_MS, NULL, 0);
+        return regfast_leave(member, LEAVE_TIMEOUT_MS, nullptr, 0);
     }
     return -ENOTSUP;
 }
@@ -126,7 +126,7 @@ int main(int argc, char **argv)
         errx(1, "%s", error);
     }
     char line[LINE_SIZE];
-    while (fgets(line, sizeof(line), stdin) != NULL) {
+    while (fgets(line, sizeof(line), stdin) != nullptr) {
         (void)puts(reply_of(run(line)));
         (void)fflush(stdout);
     }

@@ -21,7 +21,7 @@ static void drop_lost_keys(struct regfast_tracker *tracker)
     for (int i = 0; i < KEYS_COUNT; i++) {
         char key[16];
         const int size = snprintf(key, sizeof(key), "%d", i);
-        if (regfast_moves_lost(moves, key, (size_t)size) != NULL) {
+        if (regfast_moves_lost(moves, key, (size_t)size) != nullptr) {
             counts[i] = 0;
         }
     }
@@ -37,7 +37,7 @@ static void serve(struct regfast_reader *reader, struct regfast_tracker *tracker
     if (code < 0 || ownership.owner.id[0] == '\0') {
         printf("error no owner\n");
     } else if (ownership.is_mine) {
-        printf("count %u\n", ++counts[strtoul(key, NULL, 10) % KEYS_COUNT]);
+        printf("count %u\n", ++counts[strtoul(key, nullptr, 10) % KEYS_COUNT]);
     } else {
         printf("owner %s\n", ownership.owner.id);
     }
@@ -51,7 +51,7 @@ int main(int argc, char **argv)
     }
     const struct regfast_options options = {.size = sizeof(options), .background = 1};
     const struct regfast_lease_options lease = {.size = sizeof(lease),
-                                                .ttl_s = (uint32_t)strtoul(argv[4], NULL, 10)};
+                                                .ttl_s = (uint32_t)strtoul(argv[4], nullptr, 10)};
     const struct regfast_register_options member = {.size = sizeof(member),
                                                     .registries = argv[1],
                                                     .group = "counters",

@@ -28,7 +28,7 @@ static bool receive(uint8_t type, uint8_t flags, uint32_t stream, const char *pa
     uint8_t frame[64] = {0, 0, size, type, flags, 0, 0, 0, (uint8_t)stream};
     memcpy(frame + 9, payload, size);
     for (size_t i = 0; i < 9U + size; i++) {
-        if (rf_bench_grpc_read(grpc, oracle, frame + i, 1, &totals, NULL) != 1) {
+        if (rf_bench_grpc_read(grpc, oracle, frame + i, 1, &totals, nullptr) != 1) {
             return false;
         }
     }
@@ -58,14 +58,14 @@ static int begin(void **state)
                                                     .group = "web",
                                                     .keys_count = 500,
                                                     .keys_per_request = 1};
-    assert_int_equal(rf_bench_workload_init(&workload, &config, NULL), 0);
+    assert_int_equal(rf_bench_workload_init(&workload, &config, nullptr), 0);
     assert_int_equal(rf_bench_oracle_build(&workload, RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), 0,
-                                           members, 2, &oracle, NULL),
+                                           members, 2, &oracle, nullptr),
                      0);
-    totals = (struct rf_bench_totals){0};
+    totals = (struct rf_bench_totals){};
     grpc = rf_bench_grpc_new(&workload, DEPTH);
     assert_true(receive(SETTINGS, 0, 0, "", 0));
-    assert_true(rf_bench_grpc_write(grpc, 0, DEPTH, &written, NULL) > 0);
+    assert_true(rf_bench_grpc_write(grpc, 0, DEPTH, &written, nullptr) > 0);
     return 0;
 }
 
@@ -84,7 +84,7 @@ static void replies_in_any_order_are_checked_and_make_room(void **state)
     for (uint32_t i = DEPTH; i-- > 0;) {
         reply(i, right(i), MESSAGE_SIZE, '0');
     }
-    assert_true(rf_bench_grpc_write(grpc, DEPTH, DEPTH, &written, NULL) > 0);
+    assert_true(rf_bench_grpc_write(grpc, DEPTH, DEPTH, &written, nullptr) > 0);
     reply(DEPTH, right(DEPTH), MESSAGE_SIZE, '0');
     assert_int_equal(totals.answered, DEPTH + 1);
     assert_int_equal(totals.checked, DEPTH + 1);
@@ -116,9 +116,9 @@ static void a_call_without_status_0_is_refused(void **state)
 static void a_ping_is_answered_without_a_call(void **state)
 {
     (void)state;
-    assert_int_equal(rf_bench_grpc_write(grpc, 0, 0, &written, NULL), 0);
+    assert_int_equal(rf_bench_grpc_write(grpc, 0, 0, &written, nullptr), 0);
     assert_true(receive(PING, 0, 0, "abcdefgh", 8));
-    assert_int_equal(rf_bench_grpc_write(grpc, 0, 0, &written, NULL), 17);
+    assert_int_equal(rf_bench_grpc_write(grpc, 0, 0, &written, nullptr), 17);
     assert_memory_equal(written, "\0\0\10\6\1\0\0\0\0abcdefgh", 17);
 }
 
@@ -132,7 +132,7 @@ static void a_reply_without_http_status_ends_the_connection(void **state)
 {
     (void)state;
     assert_true(!receive(HEADERS, END_HEADERS, 1, "\0\1a\1b", 5) ||
-                rf_bench_grpc_write(grpc, 0, 0, &written, NULL) == -EIO);
+                rf_bench_grpc_write(grpc, 0, 0, &written, nullptr) == -EIO);
 }
 
 int main(void)
@@ -146,5 +146,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_reply_without_http_status_ends_the_connection, begin,
                                         end),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

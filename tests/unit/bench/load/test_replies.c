@@ -42,9 +42,9 @@ static const struct rf_bench_member *owner_of(uint32_t draw)
     char key[RF_BENCH_KEY_SIZE];
     for (size_t i = 0; i < MEMBERS; i++) {
         ring_members[i] = (struct rf_ring_member){
-            members[i].id, rf_v2_points_count(members[i].replicas), NULL, NULL, NULL};
+            members[i].id, rf_v2_points_count(members[i].replicas), nullptr, nullptr, nullptr};
     }
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, ring_members, MEMBERS, &ring, NULL), 0);
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, ring_members, MEMBERS, &ring, nullptr), 0);
     rf_bench_key(draw, key);
     uint16_t slot = rf_ring_owner(ring, rf_placement_hash(RF_PLACEMENT_V2, key, sizeof(key)));
     rf_ring_free(ring);
@@ -97,9 +97,9 @@ static struct fixture *fixture_new(enum rf_bench_protocol protocol, uint32_t key
                                                     .group = "web",
                                                     .keys_count = 500,
                                                     .keys_per_request = keys_per_request};
-    assert_int_equal(rf_bench_workload_init(&fixture->workload, &config, NULL), 0);
+    assert_int_equal(rf_bench_workload_init(&fixture->workload, &config, nullptr), 0);
     assert_int_equal(rf_bench_oracle_build(&fixture->workload, RF_PLACEMENT_SPEC(RF_PLACEMENT_V2),
-                                           VERSION, members, MEMBERS, &fixture->oracle, NULL),
+                                           VERSION, members, MEMBERS, &fixture->oracle, nullptr),
                      0);
     for (uint32_t i = 0; i < REPLIES; i++) {
         append_reply(fixture, i, VERSION);
@@ -341,7 +341,7 @@ static void unchecked_replies_are_counted_and_their_ids_compared(void **state)
     (void)state;
     struct fixture *fixture = fixture_new(RF_BENCH_REGISTRY, 1);
     rf_bench_oracle_free(fixture->oracle);
-    fixture->oracle = NULL;
+    fixture->oracle = nullptr;
     rf_store_le32(fixture->stream + fixture->ends[0] + 8, 77); /* the second's request id */
     assert_int_equal(read_stream(fixture, fixture->stream, fixture->size, REPLIES), fixture->size);
     assert_int_equal(fixture->totals.answered, REPLIES);
@@ -375,7 +375,7 @@ static void the_ceiling_gives_everybody_the_same_bytes(void **state)
         assert_int_equal(rf_bench_oracle_build(&fixture->workload,
                                                RF_PLACEMENT_SPEC(RF_PLACEMENT_V2),
                                                RF_BENCH_CEILING_VERSION, &rf_bench_ceiling_member,
-                                               1, &fixture->oracle, NULL),
+                                               1, &fixture->oracle, nullptr),
                          0);
         size_t size = rf_bench_ceiling_reply(reply, STREAM_MAX, keys);
         if (keys == 1) {
@@ -431,10 +431,10 @@ static void a_spread_key_may_go_to_any_member_of_its_zone_but_has_one_owner(void
         const struct rf_bench_workload_config config = {
             .group = "web", .keys_count = 1, .keys_per_request = 1, .zone = "eu", .spread = spread};
         struct fixture *fixture = calloc(1, sizeof(*fixture));
-        assert_int_equal(rf_bench_workload_init(&fixture->workload, &config, NULL), 0);
+        assert_int_equal(rf_bench_workload_init(&fixture->workload, &config, nullptr), 0);
         assert_int_equal(rf_bench_oracle_build(&fixture->workload,
                                                RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), VERSION, zoned,
-                                               3, &fixture->oracle, NULL),
+                                               3, &fixture->oracle, nullptr),
                          0);
         assert_true(fixture->oracle->slots[0] < 2);
         for (uint32_t i = 0; i < 6; i++) {
@@ -444,7 +444,7 @@ static void a_spread_key_may_go_to_any_member_of_its_zone_but_has_one_owner(void
             const size_t size = rf_wire_choice_encode(fixture->stream, STREAM_MAX, i, &choice);
             const bool is_right =
                 choice.is_owner ? index == fixture->oracle->slots[0] : spread && index < 2;
-            fixture->totals = (struct rf_bench_totals){0};
+            fixture->totals = (struct rf_bench_totals){};
             assert_int_equal(read_stream(fixture, fixture->stream, size, 1), size);
             assert_int_equal(fixture->totals.checked, is_right);
             assert_int_equal(fixture->totals.wrong, !is_right);
@@ -473,5 +473,5 @@ int main(void)
         cmocka_unit_test(http_without_a_request_a_length_or_an_end_ends_the_connection),
         cmocka_unit_test(a_spread_key_may_go_to_any_member_of_its_zone_but_has_one_owner),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -31,7 +31,7 @@ static void uniform_draws_are_whole_orders_of_all_keys(void **state)
     size_t count = sizeof(draws) / sizeof(draws[0]);
     rf_bench_draw_uniform(draws, count, KEYS, 3);
     for (size_t first = 0; first < count; first += KEYS) {
-        unsigned seen[KEYS] = {0};
+        unsigned seen[KEYS] = {};
         size_t end = first + KEYS < count ? first + KEYS : count;
         for (size_t i = first; i < end; i++) {
             assert_uint_in_range(draws[i], 0, KEYS - 1);
@@ -49,7 +49,7 @@ static void one_key_is_drawn_again_and_again(void **state)
     for (size_t i = 0; i < 5; i++) {
         assert_int_equal(draws[i], 0);
     }
-    assert_int_equal(rf_bench_draw_zipf(draws, 5, 1, 0.99, 1, NULL), 0);
+    assert_int_equal(rf_bench_draw_zipf(draws, 5, 1, 0.99, 1, nullptr), 0);
     assert_int_equal(draws[4], 0);
 }
 
@@ -61,9 +61,9 @@ static void zipf_draws_follow_the_law(void **state)
     static uint32_t draws[DRAWS];
     const double exponents[] = {0.5, 0.99, 2.0};
     for (size_t e = 0; e < sizeof(exponents) / sizeof(exponents[0]); e++) {
-        double counts[KEYS] = {0};
+        double counts[KEYS] = {};
         double sum = 0;
-        assert_int_equal(rf_bench_draw_zipf(draws, DRAWS, KEYS, exponents[e], 11, NULL), 0);
+        assert_int_equal(rf_bench_draw_zipf(draws, DRAWS, KEYS, exponents[e], 11, nullptr), 0);
         for (size_t i = 0; i < DRAWS; i++) {
             assert_uint_in_range(draws[i], 0, KEYS - 1);
             counts[draws[i]]++;
@@ -87,9 +87,9 @@ static void equal_seeds_give_equal_workloads(void **state)
     struct rf_bench_workload c;
     struct rf_bench_workload_config other = usual;
     other.seed++;
-    assert_int_equal(rf_bench_workload_init(&a, &usual, NULL), 0);
-    assert_int_equal(rf_bench_workload_init(&b, &usual, NULL), 0);
-    assert_int_equal(rf_bench_workload_init(&c, &other, NULL), 0);
+    assert_int_equal(rf_bench_workload_init(&a, &usual, nullptr), 0);
+    assert_int_equal(rf_bench_workload_init(&b, &usual, nullptr), 0);
+    assert_int_equal(rf_bench_workload_init(&c, &other, nullptr), 0);
     size_t size = (size_t)a.requests_count * a.request_size;
     assert_memory_equal(a.requests, b.requests, size);
     assert_memory_not_equal(a.requests, c.requests, size);
@@ -102,7 +102,7 @@ static void requests_are_frames_of_one_size_with_their_position_as_id(void **sta
 {
     (void)state;
     struct rf_bench_workload workload;
-    assert_int_equal(rf_bench_workload_init(&workload, &usual, NULL), 0);
+    assert_int_equal(rf_bench_workload_init(&workload, &usual, nullptr), 0);
     assert_int_equal(workload.request_size, 32); /* group of 3 bytes, key of 16 */
     assert_true(workload.requests_count >= usual.keys_count);
     for (uint32_t i = 0; i < workload.requests_count; i++) {
@@ -114,7 +114,7 @@ static void requests_are_frames_of_one_size_with_their_position_as_id(void **sta
         assert_int_equal(header.request_id, i);
         assert_int_equal(header.payload_size + RF_WIRE_HEADER_SIZE, workload.request_size);
         assert_int_equal(rf_wire_match_request_decode(frame + RF_WIRE_HEADER_SIZE,
-                                                      header.payload_size, &request, NULL),
+                                                      header.payload_size, &request, nullptr),
                          0);
         rf_bench_key(workload.draws[i], key);
         assert_int_equal(request.key.size, sizeof(key));
@@ -129,7 +129,7 @@ static void requests_of_many_keys_have_the_next_draws(void **state)
     struct rf_bench_workload_config config = usual;
     struct rf_bench_workload workload;
     config.keys_per_request = 7;
-    assert_int_equal(rf_bench_workload_init(&workload, &config, NULL), 0);
+    assert_int_equal(rf_bench_workload_init(&workload, &config, nullptr), 0);
     for (uint32_t i = 0; i < workload.requests_count; i++) {
         const uint8_t *frame = workload.requests + (size_t)i * workload.request_size;
         struct rf_wire_match_many_request request;
@@ -137,7 +137,7 @@ static void requests_of_many_keys_have_the_next_draws(void **state)
         char expected[RF_BENCH_KEY_SIZE];
         assert_int_equal(rf_wire_match_many_request_decode(
                              frame + RF_WIRE_HEADER_SIZE,
-                             workload.request_size - RF_WIRE_HEADER_SIZE, &request, NULL),
+                             workload.request_size - RF_WIRE_HEADER_SIZE, &request, nullptr),
                          0);
         assert_int_equal(request.count, 7);
         for (uint32_t k = 0; rf_wire_keys_next(&request.keys, &key); k++) {
@@ -155,14 +155,14 @@ static void requests_to_peers_are_their_own_protocol(void **state)
     struct rf_bench_workload workload;
     char key[RF_BENCH_KEY_SIZE];
     config.protocol = RF_BENCH_REDIS;
-    assert_int_equal(rf_bench_workload_init(&workload, &config, NULL), 0);
+    assert_int_equal(rf_bench_workload_init(&workload, &config, nullptr), 0);
     rf_bench_key(workload.draws[0], key);
     assert_memory_equal(workload.requests, "*2\r\n$3\r\nGET\r\n$16\r\nkey:0000", 26);
     assert_memory_equal(workload.requests + 18, key, sizeof(key));
     assert_memory_equal(workload.requests + workload.request_size - 2, "\r\n*2", 4);
     rf_bench_workload_fini(&workload);
     config.protocol = RF_BENCH_MEMCACHED;
-    assert_int_equal(rf_bench_workload_init(&workload, &config, NULL), 0);
+    assert_int_equal(rf_bench_workload_init(&workload, &config, nullptr), 0);
     rf_bench_key(workload.draws[0], key);
     assert_memory_equal(workload.requests, "mg key:", 7);
     assert_memory_equal(workload.requests + 3, key, sizeof(key));
@@ -174,7 +174,7 @@ static void what_cannot_be_asked_is_refused(void **state)
 {
     (void)state;
     struct rf_bench_workload workload;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     struct rf_bench_workload_config config = usual;
     config.keys_count = 0;
     assert_int_equal(rf_bench_workload_init(&workload, &config, &err), -EINVAL);
@@ -236,5 +236,5 @@ int main(void)
         cmocka_unit_test(requests_of_all_threads_are_due_evenly),
         cmocka_unit_test(the_schedule_does_not_drift),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

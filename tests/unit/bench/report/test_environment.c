@@ -46,5 +46,5 @@ int main(void)
         cmocka_unit_test(only_an_unoptimized_build_gets_a_warning),
         cmocka_unit_test(plain_text_is_cut_and_cleaned),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

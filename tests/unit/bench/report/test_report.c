@@ -153,5 +153,5 @@ int main(void)
         cmocka_unit_test(a_rate_is_sustained_unless_its_replies_fall_behind),
         cmocka_unit_test(each_second_has_the_samples_of_all_threads),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -134,7 +134,7 @@ static void dial_passes_silent_addresses_and_begins_with_the_good_one_next_time(
     uint64_t first_ms;
     uint64_t second_ms;
     make_addresses(addresses);
-    start(&dial, addresses, &(struct rf_address){0});
+    start(&dial, addresses, &(struct rf_address){});
     assert_int_equal(dial_for(&dial, TIMEOUT_MS, &first_ms), 1);
     assert_uint_in_range(first_ms, 3 * RF_DIAL_DELAY_MS - 1, TIMEOUT_MS / 2);
     const struct rf_address first = *rf_dial_resume(&dial);
@@ -154,14 +154,14 @@ static void dial_goes_on_at_once_after_a_refusal(void **state)
     for (int i = 0; i < ADDRESSES_COUNT - 1; i++) {
         addresses[i].port = 1; /* nobody listens there */
     }
-    start(&dial, addresses, &(struct rf_address){0});
+    start(&dial, addresses, &(struct rf_address){});
     uint64_t begin_ns = dial.next_ns;
     assert_int_equal(dial_for(&dial, TIMEOUT_MS, &time_ms), 1);
     assert_int_equal(dial.attempts_count, ADDRESSES_COUNT);
     assert_true(dial.attempts[ADDRESSES_COUNT - 1].deadline_ns - begin_ns <
                 (TIMEOUT_MS + 3 * RF_DIAL_DELAY_MS) * RF_MS); /* it did not wait each time */
     addresses[ADDRESSES_COUNT - 1].port = 1;
-    start(&dial, addresses, &(struct rf_address){0});
+    start(&dial, addresses, &(struct rf_address){});
     assert_int_equal(dial_for(&dial, TIMEOUT_MS, &time_ms), -ECONNREFUSED);
 }
 
@@ -172,7 +172,7 @@ static void dial_reaches_every_address_though_each_time_is_short(void **state)
     static const uint64_t limits_ms[] = {RF_DIAL_DELAY_MS / 2, RF_DIAL_DELAY_MS * 3 / 2};
     for (size_t i = 0; i < sizeof(limits_ms) / sizeof(limits_ms[0]); i++) {
         struct rf_address addresses[ADDRESSES_COUNT];
-        struct rf_address first = {0};
+        struct rf_address first = {};
         struct rf_dial dial;
         uint64_t unused_ms;
         int code = 0;

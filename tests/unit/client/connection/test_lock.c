@@ -37,7 +37,7 @@ static int free_lock(void **state)
 
 static void *change(void *context)
 {
-    assert_int_equal(rf_lock_acquire(lock, UINT64_MAX, NULL), 0);
+    assert_int_equal(rf_lock_acquire(lock, UINT64_MAX, nullptr), 0);
     has_changed = true;
     rf_lock_notify_change(lock);
     rf_lock_release(lock);
@@ -63,24 +63,24 @@ static void a_change_wakes_who_waits_for_it_and_lets_others_in_meanwhile(void **
     (void)state;
     pthread_t thread;
     assert_int_equal(rf_lock_acquire(lock, in_ms(1000), &err), 0);
-    assert_int_equal(pthread_create(&thread, NULL, change, NULL), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, change, nullptr), 0);
     const uint64_t end_ns = in_ms(60 * 1000);
     while (!has_changed && rf_clock_ns() < end_ns) {
         assert_int_equal(rf_lock_wait_change(lock, end_ns, &err), 0);
     }
     assert_true(has_changed);
     rf_lock_release(lock);
-    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(pthread_join(thread, nullptr), 0);
 }
 
 static void *wait_for_change(void *context)
 {
-    *(int *)context = rf_lock_acquire(lock, UINT64_MAX, NULL);
+    *(int *)context = rf_lock_acquire(lock, UINT64_MAX, nullptr);
     has_changed = true;
     while (*(int *)context == 0) {
-        *(int *)context = rf_lock_wait_change(lock, in_ms(60 * 1000), NULL);
+        *(int *)context = rf_lock_wait_change(lock, in_ms(60 * 1000), nullptr);
     }
-    return NULL;
+    return nullptr;
 }
 
 static void a_closed_lock_ends_all_waiting_and_lets_nobody_in(void **state)
@@ -88,7 +88,7 @@ static void a_closed_lock_ends_all_waiting_and_lets_nobody_in(void **state)
     (void)state;
     pthread_t thread;
     int code = 0;
-    assert_int_equal(pthread_create(&thread, NULL, wait_for_change, &code), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, wait_for_change, &code), 0);
     for (bool is_waiting = false; !is_waiting;) {
         assert_int_equal(rf_lock_acquire(lock, in_ms(60 * 1000), &err), 0);
         is_waiting = has_changed;
@@ -98,7 +98,7 @@ static void a_closed_lock_ends_all_waiting_and_lets_nobody_in(void **state)
     assert_int_equal(rf_lock_ref(lock, &err), -ESHUTDOWN);
     rf_lock_drain(lock);
     assert_false(rf_lock_try_acquire(lock));
-    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(pthread_join(thread, nullptr), 0);
     assert_int_equal(code, -ESHUTDOWN);
     assert_int_equal(rf_lock_acquire(lock, in_ms(1000), &err), -ESHUTDOWN);
     assert_int_equal(rf_lock_ref(lock, &err), -ESHUTDOWN);
@@ -115,5 +115,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_closed_lock_ends_all_waiting_and_lets_nobody_in,
                                         open_lock, free_lock),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -69,8 +69,8 @@ static void take_submitted(struct regfast_client *client, struct regfast_owner *
 static bool run_scenario(size_t failing)
 {
     const struct regfast_options options = {.size = sizeof(options)};
-    struct regfast_client *client = NULL;
-    struct regfast_watch *watch = NULL;
+    struct regfast_client *client = nullptr;
+    struct regfast_watch *watch = nullptr;
     struct regfast_owner owner;
     struct regfast_member_list *members;
     struct regfast_group_list *groups;
@@ -105,7 +105,7 @@ static void client_survives_the_failure_of_any_allocation(void **state)
     struct rf_error err;
     size_t failing = 1;
     failing_alloc_in = 0;
-    served_check(served_start(&served, NULL, RF_IO_EPOLL, &err), &err);
+    served_check(served_start(&served, nullptr, RF_IO_EPOLL, &err), &err);
     served_put_standard(&served);
     served_publish(&served);
     while (run_scenario(failing)) {
@@ -120,11 +120,11 @@ static void client_survives_the_failure_of_any_allocation(void **state)
 static bool discover_both(size_t failing)
 {
     const struct regfast_options options = {.size = sizeof(options), .heartbeat_ms = HEARTBEAT_MS};
-    struct regfast_client *client = NULL;
+    struct regfast_client *client = nullptr;
     failing_alloc_in = failing;
     AGAIN(regfast_open(served.addr, &options, &client, error, sizeof(error)));
     for (int i = 0; i < WAIT_MS / HEARTBEAT_MS && client->registries.count < 2; i++) {
-        AGAIN(regfast_ping(client, NULL, error, sizeof(error)));
+        AGAIN(regfast_ping(client, nullptr, error, sizeof(error)));
         struct pollfd entry = {.fd = regfast_fd(client), .events = POLLIN};
         (void)poll(&entry, 1, HEARTBEAT_MS);
         assert_true(regfast_process(client, error, sizeof(error)) >= 0);
@@ -142,7 +142,7 @@ static void registries_are_discovered_when_there_is_memory_again(void **state)
     struct rf_error err;
     size_t failing = 1;
     failing_alloc_in = 0;
-    served_check(served_start(&served, NULL, RF_IO_EPOLL, &err), &err);
+    served_check(served_start(&served, nullptr, RF_IO_EPOLL, &err), &err);
     served_put(&served, "registry-group", "r1", served.addr, 1, RF_MEMBER_ALIVE);
     served_put(&served, "registry-group", "r2", "127.0.0.1:1", 1, RF_MEMBER_ALIVE);
     served_publish(&served);
@@ -160,5 +160,5 @@ int main(void)
         cmocka_unit_test(client_survives_the_failure_of_any_allocation),
         cmocka_unit_test(registries_are_discovered_when_there_is_memory_again),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -50,7 +50,7 @@ static void registries_in_order_are_tried_so_and_each_once(void **state)
 static void lists_agree_with_the_vectors(void **state)
 {
     (void)state;
-    json_t *vectors = json_load_file(RF_TESTS_DIR "/vectors/registries/lists.json", 0, NULL);
+    json_t *vectors = json_load_file(RF_TESTS_DIR "/vectors/registries/lists.json", 0, nullptr);
     assert_true(json_array_size(vectors) > 0);
     for (size_t i = 0; i < json_array_size(vectors); i++) {
         const json_t *vector = json_array_get(vectors, i);
@@ -58,10 +58,10 @@ static void lists_agree_with_the_vectors(void **state)
         const char *list = json_string_value(json_object_get(vector, "list"));
         const char *error = json_string_value(json_object_get(vector, "error"));
         const char *hidden = json_string_value(json_object_get(vector, "hidden"));
-        if (error != NULL) {
+        if (error != nullptr) {
             if (rf_registries_init(&registries, list, true, 1, &err) != -EINVAL ||
-                strstr(err.text, error) == NULL ||
-                (hidden != NULL && strstr(err.text, hidden) != NULL)) {
+                strstr(err.text, error) == nullptr ||
+                (hidden != nullptr && strstr(err.text, hidden) != nullptr)) {
                 fail_msg("'%s': %s", list, err.text);
             }
             continue;
@@ -107,7 +107,7 @@ static void only_the_first_family_of_a_name_is_shuffled_and_only_without_in_orde
     enum { CLIENTS_COUNT = 3000, COUNT = 5 };
     static const uint8_t answers[][COUNT] = {{4, 4, 16, 4, 16}, {16, 16, 4, 16, 4}};
     for (size_t answer = 0; answer < 2; answer++) {
-        unsigned first_two[COUNT][COUNT] = {0};
+        unsigned first_two[COUNT][COUNT] = {};
         for (uint64_t seed = 0; seed < CLIENTS_COUNT; seed++) {
             const struct rf_name *name = resolve(true, seed, answers[answer], COUNT);
             for (int i = 0; i < COUNT; i++) {
@@ -135,7 +135,7 @@ static void registries_by_chance_are_first_equally_often(void **state)
 {
     (void)state;
     enum { CLIENTS_COUNT = 3000 };
-    unsigned first[3] = {0};
+    unsigned first[3] = {};
     for (uint64_t seed = 0; seed < CLIENTS_COUNT; seed++) {
         init("a:1,b:1,c:1", false, seed);
         first[rf_registries_next(&registries)->text[0] - 'a']++;
@@ -290,5 +290,5 @@ int main(void)
         cmocka_unit_test(registries_discovered_with_another_spelling_are_the_given_ones),
         cmocka_unit_test(registry_that_knows_less_is_left_while_another_may_know_more),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

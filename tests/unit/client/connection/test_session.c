@@ -104,7 +104,7 @@ static void ask(enum rf_wire_op op, void *token)
         op == RF_WIRE_MATCH
             ? rf_wire_match_request_encode(frame, sizeof(frame), 99, rf_slice("w", 1),
                                            rf_slice("k", 1))
-            : rf_wire_frame_encode(frame, sizeof(frame), op, RF_WIRE_OK, 99, rf_slice(NULL, 0));
+            : rf_wire_frame_encode(frame, sizeof(frame), op, RF_WIRE_OK, 99, rf_slice(nullptr, 0));
     assert_int_equal(rf_session_request(&session, frame, size, token, &err), 0);
 }
 
@@ -142,7 +142,7 @@ static void fails(int code, const char *text)
 {
     struct rf_session_event event;
     assert_int_equal(next(&event), code);
-    if (strstr(err.text, text) == NULL) {
+    if (strstr(err.text, text) == nullptr) {
         fail_msg("'%s' does not say '%s'", err.text, text);
     }
 }
@@ -224,7 +224,7 @@ static void session_replies_come_in_order_however_they_are_cut(void **state)
 static void session_returns_every_reply_to_the_last_lease_request(void **state)
 {
     (void)state;
-    struct rf_lease_request request = {0};
+    struct rf_lease_request request = {};
     request.op = RF_LEASE_DELETE;
     request.lease.member.group = "web";
     request.lease.member.id = "a";
@@ -232,7 +232,7 @@ static void session_returns_every_reply_to_the_last_lease_request(void **state)
     assert_int_equal(rf_session_lease(&session, &request, &err), 0);
     assert_int_equal(rf_session_lease(&session, &request, &err), 0);
     assert_int_equal(rf_session_authenticate(&session, "new", &tokens[0], &err), 0);
-    assert_int_equal(rf_session_authenticate(&session, "old", NULL, &err), 0);
+    assert_int_equal(rf_session_authenticate(&session, "old", nullptr, &err), 0);
     put_frame(RF_WIRE_DEREGISTER, 1, "", 0);
     put_error(RF_WIRE_AUTH, RF_WIRE_UNAUTHENTICATED, 2, "unknown token");
     put_frame(RF_WIRE_DEREGISTER, 0, "", 0);
@@ -316,7 +316,7 @@ static void session_refuses_what_is_no_reply(void **state)
     fails(RF_EMALFORMED, "1 bytes after the reply");
 
     begin_again();
-    assert_int_equal(rf_session_discover(&session, NULL), 0);
+    assert_int_equal(rf_session_discover(&session, nullptr), 0);
     ask(RF_WIRE_MATCH, &tokens[0]);
     put_match(0);
     put_match(0);
@@ -465,9 +465,9 @@ static void session_heartbeats_only_while_it_watches(void **state)
     now_ns += 1;
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
     assert_int_equal(sent().op, RF_WIRE_PING);
-    put_frame(RF_WIRE_PING, 0, NULL, 0);
+    put_frame(RF_WIRE_PING, 0, nullptr, 0);
     receive_all();
-    comes(RF_SESSION_HEARTBEAT, NULL);
+    comes(RF_SESSION_HEARTBEAT, nullptr);
     assert_true(rf_session_deadline_ns(&session) == now_ns + HEARTBEAT_NS / 2);
     rf_session_unwatch(&session, &tokens[0]);
     assert_true(rf_session_deadline_ns(&session) == UINT64_MAX);
@@ -582,5 +582,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(session_output_is_the_same_however_it_is_sent, setup,
                                         teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -34,7 +34,7 @@ static void check_batches(struct store store, uint64_t entry_cost)
     struct rf_outbound out = {.awaited_keys = rf_set_of(&machine.heap, &awaited, 1)};
     const double ideal_count =
         (double)(store.size.bytes + entry_cost * store.size.count) / (1024 * 1024);
-    for (unsigned count = 1; machine.stored != NULL; count++) {
+    for (unsigned count = 1; machine.stored != nullptr; count++) {
         out.pending_keys = machine.stored;
         const struct rf_set *batch = rf_machine_take_next_batch(&machine, &out);
         const double share = rf_set_share(batch);
@@ -65,5 +65,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(batches_begin_with_awaited_keys_and_do_not_grow_with_the_state),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -51,7 +51,7 @@ static void admit(const struct rf_set *keys)
 
 static int request(int key)
 {
-    struct regfast_permit *permit = NULL;
+    struct regfast_permit *permit = nullptr;
     const int code = rf_gate_acquire(&gate, &key, sizeof(key), 0, &permit);
     regfast_release(permit);
     return code;
@@ -129,7 +129,7 @@ static void only_reported_writes_are_uses_with_that_option(void **state)
     admit(first_keys(3));
     rf_gate_track(&gate, first_keys(3));
     const int key = 0;
-    struct regfast_permit *permit = NULL;
+    struct regfast_permit *permit = nullptr;
     assert_int_equal(rf_gate_acquire(&gate, &key, sizeof(key), 0, &permit), 0);
     regfast_permit_mark_written(permit);
     regfast_release(permit);
@@ -148,5 +148,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(only_reported_writes_are_uses_with_that_option, set_up,
                                         tear_down),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

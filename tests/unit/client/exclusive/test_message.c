@@ -37,7 +37,7 @@ static struct rf_slice bytes_of(const char *hex)
 {
     long size = 0;
     const uint8_t *data = hex[0] == '\0' ? OPENSSL_malloc(1) : OPENSSL_hexstr2buf(hex, &size);
-    RF_ASSERT(data != NULL);
+    RF_ASSERT(data != nullptr);
     return rf_slice(data, (size_t)size);
 }
 
@@ -50,7 +50,7 @@ static void assert_bytes(struct rf_slice actual, const char *hex)
 
 static uint64_t hex_of(const json_t *vector, const char *name, size_t index, size_t part)
 {
-    return strtoull(item_of(vector, name, index, part), NULL, 16);
+    return strtoull(item_of(vector, name, index, part), nullptr, 16);
 }
 
 static void assert_set(const struct rf_set *set, const json_t *vector, const char *name)
@@ -103,7 +103,7 @@ static void assert_envelope(const struct rf_handover_envelope *envelope, const j
     assert_string_equal(envelope->receiver.id, text_of(vector, "receiver_id"));
     assert_int_equal(envelope->receiver.instance, number_of(vector, "receiver_instance"));
     assert_int_equal(envelope->number, number_of(vector, "number"));
-    if (envelope->labels == NULL) {
+    if (envelope->labels == nullptr) {
         assert_set(envelope->keys.ranges, vector, "ranges");
     }
     assert_exchange_fields(envelope, vector);
@@ -113,7 +113,7 @@ static void assert_envelope(const struct rf_handover_envelope *envelope, const j
 static uint64_t oversized_of(const json_t *vector)
 {
     const char *hex = json_string_value(json_array_get(json_object_get(vector, "oversized"), 0));
-    return hex != NULL ? strtoull(hex, NULL, 16) : 0;
+    return hex != nullptr ? strtoull(hex, nullptr, 16) : 0;
 }
 
 /* Returns the last event or the error. With a vector, it compares everything with that. */
@@ -128,17 +128,17 @@ static int parse(struct rf_parser *parser, struct rf_slice message, size_t piece
         message = rf_slice_after(message, piece.size);
         for (int event;
              last >= 0 && (event = rf_parser_next(parser, &piece)) != RF_PARSED_NOTHING;) {
-            if (vector != NULL && event == RF_PARSED_ENTRY) {
+            if (vector != nullptr && event == RF_PARSED_ENTRY) {
                 assert_bytes(parser->key, item_of(vector, "entries", count, 0));
                 assert_bytes(parser->value, item_of(vector, "entries", count++, 1));
             }
-            if (vector != NULL && event == RF_PARSED_OVERSIZED) {
+            if (vector != nullptr && event == RF_PARSED_OVERSIZED) {
                 assert_int_equal(parser->position, oversized_of(vector));
             }
             last = event;
         }
     }
-    if (vector != NULL) {
+    if (vector != nullptr) {
         assert_envelope(&parser->envelope, vector);
         assert_int_equal(count, json_array_size(json_object_get(vector, "entries")));
     }
@@ -148,7 +148,7 @@ static int parse(struct rf_parser *parser, struct rf_slice message, size_t piece
 static int parse_whole(struct rf_slice message, const char *secret, const char *second_secret)
 {
     struct rf_parser parser = {.secrets = {secret, second_secret}};
-    const int last = parse(&parser, message, SIZE_MAX, NULL);
+    const int last = parse(&parser, message, SIZE_MAX, nullptr);
     rf_parser_fini(&parser);
     return last;
 }
@@ -164,7 +164,7 @@ static int collect(void *output, const void *data, size_t size)
 
 static void assert_encoding(const struct rf_handover_envelope *envelope, const json_t *vector)
 {
-    struct rf_collector output = {0};
+    struct rf_collector output = {};
     assert_int_equal(
         rf_message_begin(&writer, envelope, text_of(vector, "secret"), collect, &output), 0);
     for (size_t i = 0; i < json_array_size(json_object_get(vector, "entries")); i++) {
@@ -204,12 +204,12 @@ static int parse_one_entry(size_t key_size, uint32_t entries_count)
 {
     static const uint8_t key[REGFAST_KEY_SIZE_MAX + 1];
     const struct rf_handover_envelope envelope = {.kind = RF_MESSAGE_SAMPLE, .number = 1};
-    struct rf_collector output = {0};
+    struct rf_collector output = {};
     (void)rf_message_begin(&writer, &envelope, "", collect, &output);
     (void)rf_message_add(&writer, rf_slice(key, key_size), rf_slice_text("value"));
     writer.entries_count = entries_count;
     assert_int_equal(rf_message_end(&writer), 0);
-    const int last = parse_whole(rf_slice(output.bytes, output.size), "", NULL);
+    const int last = parse_whole(rf_slice(output.bytes, output.size), "", nullptr);
     free(output.bytes);
     return last;
 }
@@ -232,9 +232,9 @@ static void frames_cover_each_byte_of_the_message(void **state)
     assert_int_equal(parse_whole(message, "new", secret), RF_PARSED_END);
     uint8_t *bytes = (uint8_t *)message.data;
     for (size_t i = 0; i < message.size; i++) {
-        assert_int_equal(parse_whole(rf_slice(bytes, i), secret, NULL), RF_PARSED_NOTHING);
+        assert_int_equal(parse_whole(rf_slice(bytes, i), secret, nullptr), RF_PARSED_NOTHING);
         bytes[i] ^= 1;
-        assert_true(parse_whole(message, secret, NULL) <= RF_PARSED_NOTHING);
+        assert_true(parse_whole(message, secret, nullptr) <= RF_PARSED_NOTHING);
         bytes[i] ^= 1;
     }
     OPENSSL_free(bytes);
@@ -248,7 +248,7 @@ static void a_large_value_spans_frames_and_follows_the_proof(void **state)
         value[i] = (uint8_t)(i % 251);
     }
     const struct rf_handover_envelope envelope = {.kind = RF_MESSAGE_SAMPLE, .number = 1};
-    struct rf_collector output = {0};
+    struct rf_collector output = {};
     (void)rf_message_begin(&writer, &envelope, "", collect, &output);
     (void)rf_message_add(&writer, rf_slice_text("key"), rf_slice(value, sizeof(value)));
     assert_int_equal(rf_message_end(&writer), 0);
@@ -256,11 +256,12 @@ static void a_large_value_spans_frames_and_follows_the_proof(void **state)
     struct rf_parser parser = {.secrets = {""}};
     struct rf_slice input = rf_slice(output.bytes, output.size);
     for (size_t size; (size = rf_parser_unauthenticated_size(&parser)) > 0;) {
-        assert_int_equal(parse(&parser, rf_slice(input.data, size), size, NULL), RF_PARSED_NOTHING);
+        assert_int_equal(parse(&parser, rf_slice(input.data, size), size, nullptr),
+                         RF_PARSED_NOTHING);
         input = rf_slice_after(input, size);
     }
     assert_int_equal(output.size - input.size,
-                     8 + rf_envelope_encode_header(&envelope, NULL) + RF_MAC_SIZE);
+                     8 + rf_envelope_encode_header(&envelope, nullptr) + RF_MAC_SIZE);
     assert_int_equal(rf_parser_next(&parser, &input), RF_PARSED_ENVELOPE);
     assert_int_equal(rf_parser_next(&parser, &input), RF_PARSED_ENTRY);
     assert_true(rf_slice_equal(parser.value, rf_slice(value, sizeof(value))));
@@ -277,8 +278,8 @@ int main(void)
         cmocka_unit_test(frames_cover_each_byte_of_the_message),
         cmocka_unit_test(a_large_value_spans_frames_and_follows_the_proof),
     };
-    vectors = json_load_file(RF_TESTS_DIR "/vectors/handover/messages-2.json", 0, NULL);
-    const int failures_count = cmocka_run_group_tests(tests, NULL, NULL);
+    vectors = json_load_file(RF_TESTS_DIR "/vectors/handover/messages-2.json", 0, nullptr);
+    const int failures_count = cmocka_run_group_tests(tests, nullptr, nullptr);
     json_decref(vectors);
     return failures_count;
 }

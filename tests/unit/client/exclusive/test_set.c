@@ -25,7 +25,7 @@ static struct rf_heap heap;
 
 static const struct rf_set *set_of(unsigned mask)
 {
-    struct rf_set_builder builder = {0};
+    struct rf_set_builder builder = {};
     for (size_t i = 0; i < PIECES; i++) {
         if ((mask >> i & 1) != 0) {
             rf_set_add(&builder, pieces[i]);
@@ -55,7 +55,7 @@ static void check_pair(unsigned a, unsigned b)
     const struct rf_labels *authoritative =
         rf_label_all(set_of(a), (struct rf_label){.is_authoritative = true});
     const struct rf_labels *both =
-        rf_labels_with(authoritative, rf_label_all(set_of(b), (struct rf_label){0}));
+        rf_labels_with(authoritative, rf_label_all(set_of(b), (struct rf_label){}));
     assert_set(rf_labels_keys(both), a | b);
     assert_set(rf_labels_where(both, rf_label_is_authoritative), a & ~b);
     assert_set(rf_labels_keys(rf_labels_within(authoritative, set_of(b))), a & b);
@@ -85,7 +85,7 @@ static void a_merger_unites_any_number_of_sets(void **state)
 {
     (void)state;
     for (unsigned mask = 0; mask < 1 << PIECES; mask++) {
-        struct rf_set_merger merger = {0};
+        struct rf_set_merger merger = {};
         for (unsigned piece = 0; piece < PIECES; piece++) {
             rf_set_merge(&merger, set_of(mask & 1u << piece));
         }
@@ -101,5 +101,5 @@ int main(void)
         cmocka_unit_test(a_merger_unites_any_number_of_sets),
         cmocka_unit_test(a_prefix_has_its_share_and_at_least_one_position),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

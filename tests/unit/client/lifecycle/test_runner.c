@@ -38,12 +38,12 @@ static int publish(void *context, const struct rf_lifecycle *life, unsigned part
 /* Returns the outcome. */
 static int leave(uint64_t end_ns)
 {
-    const struct regfast_exclusive_options exclusive = {0};
+    const struct regfast_exclusive_options exclusive = {};
     const struct regfast_register_options options = {.exclusive = &exclusive,
                                                      .handover_timeout_ms = LIMIT_MS};
     struct handover handover = {rf_runner_new(&options), end_ns};
     const struct rf_runner_transport transport = {&handover, report, publish};
-    assert_int_equal(rf_runner_start(handover.runner, transport, NULL), 0);
+    assert_int_equal(rf_runner_start(handover.runner, transport, nullptr), 0);
     assert_int_equal(rf_runner_leave(handover.runner, 0), 0);
     rf_runner_close(handover.runner);
     const int outcome = rf_runner_lock(handover.runner)->outcome;
@@ -63,5 +63,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(leaving_goes_on_while_keys_are_taken),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -19,9 +19,9 @@ enum { LINE_SIZE = 512, WORDS_MAX = 16 };
 static const char *const phases[] = {"reading",    "joining", "serving",
                                      "announcing", "leaving", "left"};
 static const char *const outcomes[] = {"clean", "unconfirmed", "crashed"};
-static const char *const failures[] = {"error", "timeout", "never-passed", NULL};
+static const char *const failures[] = {"error", "timeout", "never-passed", nullptr};
 static const char *const peers[] = {"established", "new",    "not-found",
-                                    "unavailable", "denied", NULL};
+                                    "unavailable", "denied", nullptr};
 
 static struct rf_lifecycle life;
 static uint64_t now_ns, wake_ns;
@@ -31,15 +31,15 @@ static uint64_t now_ns, wake_ns;
 static void split(char *text, const char *separators, char *ret_words[WORDS_MAX])
 {
     char *rest;
-    for (size_t i = 0; (ret_words[i] = strtok_r(i == 0 ? text : NULL, separators, &rest)) != NULL;
-         i++) {
+    for (size_t i = 0;
+         (ret_words[i] = strtok_r(i == 0 ? text : nullptr, separators, &rest)) != nullptr; i++) {
         assert_true(i + 1 < WORDS_MAX);
     }
 }
 
 static int index_of(const char *const *words, const char *word)
 {
-    for (int i = 0; words[i] != NULL; i++) {
+    for (int i = 0; words[i] != nullptr; i++) {
         if (strcmp(words[i], word) == 0) {
             return i;
         }
@@ -60,23 +60,23 @@ static bool is(char **words, const char *first)
 /* Returns what follows `prefix` in a word, or NULL. */
 static const char *value(char **words, const char *prefix)
 {
-    for (; *words != NULL; words++) {
+    for (; *words != nullptr; words++) {
         if (strncmp(*words, prefix, strlen(prefix)) == 0) {
             return *words + strlen(prefix);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static int32_t number(char **words, const char *prefix, int32_t otherwise)
 {
     const char *text = value(words, prefix);
-    if (text == NULL) {
+    if (text == nullptr) {
         return otherwise;
     }
     return strcmp(text, "default") == 0 || strcmp(text, "none") == 0
                ? -1
-               : (int32_t)strtol(text, NULL, 10);
+               : (int32_t)strtol(text, nullptr, 10);
 }
 
 static uint64_t duration_ns(char **words, const char *prefix, int32_t otherwise_ms)
@@ -112,7 +112,7 @@ static void add_member(char **words)
     };
     char meta[RF_META_TEXT_SIZE];
     const int32_t next_weight = number(words, "next=", RF_NO_NEXT_WEIGHT);
-    assert_int_equal(rf_meta_add_next_weight(NULL, next_weight, meta, &member.meta, NULL), 0);
+    assert_int_equal(rf_meta_add_next_weight(nullptr, next_weight, meta, &member.meta, nullptr), 0);
     assert_int_equal(rf_member_is_in_ring(&member), has(words, "ring"));
     rf_lifecycle_group_add(&life.group, &member, is(words, "self") || is(words, "same-id"),
                            is(words, "self"));
@@ -128,10 +128,10 @@ static void set_group(char **words)
     life.group.has_copy = true;
     life.group.registry = (uint64_t)number(words, "registry=", 1);
     life.group.default_weight = (uint32_t)number(words, "default=", 1000);
-    for (; *words != NULL; words++) {
+    for (; *words != nullptr; words++) {
         char *parts[WORDS_MAX];
         split(*words, ",", parts);
-        if (strchr(parts[0], '=') == NULL) {
+        if (strchr(parts[0], '=') == nullptr) {
             add_member(parts);
         }
     }
@@ -146,9 +146,9 @@ static void set_transfers(char **words)
     life.transfers.is_trying = has(words, "trying");
     const char *problem = value(words, "problem=");
     (void)snprintf(life.transfers.problem, sizeof(life.transfers.problem), "%s",
-                   problem != NULL ? problem : "");
+                   problem != nullptr ? problem : "");
     const char *status = value(words, "status=");
-    if (status != NULL) {
+    if (status != nullptr) {
         (void)snprintf(life.transfers.status, sizeof(life.transfers.status), "%s", status);
     }
 }
@@ -200,11 +200,11 @@ static int apply(char **words)
     const int32_t argument = number(words + 1, "", 0);
     int code = 0;
     if (is(words, "set-weight") || is(words, "hand-over")) {
-        code = rf_lifecycle_set_weight(&life, argument, is(words, "hand-over"), NULL);
+        code = rf_lifecycle_set_weight(&life, argument, is(words, "hand-over"), nullptr);
     } else if (is(words, "set-next")) {
-        code = rf_lifecycle_set_next_weight(&life, argument, NULL);
+        code = rf_lifecycle_set_next_weight(&life, argument, nullptr);
     } else if (is(words, "healthy")) {
-        rf_lifecycle_set_health(&life, (struct rf_own_health){0});
+        rf_lifecycle_set_health(&life, (struct rf_own_health){});
     } else if (is(words, "unhealthy")) {
         const enum rf_failure failure = (enum rf_failure)index_of(failures, words[1]);
         rf_lifecycle_set_health(&life, (struct rf_own_health){true, failure, ""});
@@ -264,7 +264,7 @@ static void run(char **words, char ret_changes[LINE_SIZE])
     char *end = stpcpy(ret_changes, code == 0            ? ""
                                     : code == -ESHUTDOWN ? " error=closed"
                                                          : " error=invalid");
-    for (size_t i = 0; after[i] != NULL; i++) {
+    for (size_t i = 0; after[i] != nullptr; i++) {
         if (strcmp(before[i], after[i]) != 0) {
             end = stpcpy(stpcpy(end, " "), after[i]);
         }
@@ -276,18 +276,18 @@ static void run_file(const char *path)
     FILE *file = fopen(path, "r");
     assert_non_null(file);
     char line[LINE_SIZE];
-    for (int line_number = 1; fgets(line, sizeof(line), file) != NULL; line_number++) {
+    for (int line_number = 1; fgets(line, sizeof(line), file) != nullptr; line_number++) {
         line[strcspn(line, "#\n")] = '\0';
         const char *expected = "";
         char *arrow = strstr(line, "->");
-        if (arrow != NULL) {
+        if (arrow != nullptr) {
             *arrow = '\0';
             expected = arrow + 2;
         }
         char *words[WORDS_MAX];
         char changes[LINE_SIZE] = "";
         split(line, " ", words);
-        if (words[0] != NULL) {
+        if (words[0] != nullptr) {
             run(words, changes);
         }
         if (strcmp(changes, expected) != 0) {
@@ -301,7 +301,7 @@ static void all_scenarios_pass(void **state)
 {
     (void)state;
     glob_t paths;
-    assert_int_equal(glob(RF_TESTS_DIR "/vectors/lifecycle/*.txt", 0, NULL, &paths), 0);
+    assert_int_equal(glob(RF_TESTS_DIR "/vectors/lifecycle/*.txt", 0, nullptr, &paths), 0);
     for (size_t i = 0; i < paths.gl_pathc; i++) {
         run_file(paths.gl_pathv[i]);
     }
@@ -311,5 +311,5 @@ static void all_scenarios_pass(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(all_scenarios_pass)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

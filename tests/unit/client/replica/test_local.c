@@ -33,10 +33,10 @@ static struct regfast_reader *reader;
 static int start(void **state)
 {
     (void)state;
-    catalog = NULL;
-    cursor = (struct rf_watch_cursor){0};
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
-    assert_int_equal(rf_replica_new("web", &replica, NULL), 0);
+    catalog = nullptr;
+    cursor = (struct rf_watch_cursor){};
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
+    assert_int_equal(rf_replica_new("web", &replica, nullptr), 0);
     assert_int_equal(rf_replica_reader_new(replica, &reader), 0);
     rf_replica_connected(replica, "r");
     return 0;
@@ -60,7 +60,7 @@ static void put(const char *id, const char *addr, uint32_t replicas, enum rf_mem
                                      .weight = replicas,
                                      .has_weight = true,
                                      .state = state};
-    assert_true(rf_member_table_put(table, &member, NULL) >= 0);
+    assert_true(rf_member_table_put(table, &member, nullptr) >= 0);
 }
 
 static void put_number(int number, uint32_t replicas, enum rf_member_state state)
@@ -79,10 +79,10 @@ static const struct rf_group *group_now(void)
 static int transmit(void)
 {
     static uint8_t frame[RF_WIRE_PAGE_SIZE_MAX];
-    struct rf_catalog *next = NULL;
+    struct rf_catalog *next = nullptr;
     int code = 0;
-    assert_int_equal(rf_member_table_commit(table, &next, NULL), 0);
-    if (next != NULL) {
+    assert_int_equal(rf_member_table_commit(table, &next, nullptr), 0);
+    if (next != nullptr) {
         rf_catalog_free(catalog);
         catalog = next;
     }
@@ -91,9 +91,9 @@ static int transmit(void)
         size_t size =
             rf_watch_page_encode(&cursor, group_now(), catalog, 1, 1, frame, RF_WIRE_PAGE_SIZE_MAX);
         assert_int_equal(rf_wire_watch_reply_decode(frame + RF_WIRE_HEADER_SIZE,
-                                                    size - RF_WIRE_HEADER_SIZE, &page, NULL),
+                                                    size - RF_WIRE_HEADER_SIZE, &page, nullptr),
                          0);
-        code = rf_replica_page(replica, &page, 1, NULL);
+        code = rf_replica_page(replica, &page, 1, nullptr);
     }
     return code;
 }
@@ -128,7 +128,7 @@ static void all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size(voi
         }
         keys[i] = (struct regfast_key){bytes[i], i};
     }
-    keys[0].data = NULL; /* a key of no bytes */
+    keys[0].data = nullptr; /* a key of no bytes */
     assert_int_equal(regfast_local_match_many(reader, keys, KEYS, owners), 0);
     for (size_t i = 0; i < KEYS; i++) {
         struct regfast_owner owner;
@@ -179,33 +179,33 @@ static void arguments_that_are_none_are_refused(void **state)
 {
     (void)state;
     struct regfast_owner owner;
-    const struct regfast_key bad = {NULL, 1};
+    const struct regfast_key bad = {nullptr, 1};
     const size_t too_large = REGFAST_KEY_SIZE_MAX + 1;
     static const char key[REGFAST_KEY_SIZE_MAX + 1];
     put_number(1, 1, RF_MEMBER_ALIVE);
     assert_int_equal(transmit(), 1);
-    assert_int_equal(regfast_local_match(NULL, "k", 1, &owner), -EINVAL);
-    assert_int_equal(regfast_local_match(reader, NULL, 1, &owner), -EINVAL);
-    assert_int_equal(regfast_local_match(reader, "k", 1, NULL), -EINVAL);
+    assert_int_equal(regfast_local_match(nullptr, "k", 1, &owner), -EINVAL);
+    assert_int_equal(regfast_local_match(reader, nullptr, 1, &owner), -EINVAL);
+    assert_int_equal(regfast_local_match(reader, "k", 1, nullptr), -EINVAL);
     assert_int_equal(regfast_local_match(reader, key, too_large, &owner), -EINVAL);
     assert_int_equal(regfast_local_match(reader, key, too_large - 1, &owner), 0);
     assert_int_equal(regfast_local_match(reader, key, SIZE_MAX, &owner), -EINVAL);
-    assert_int_equal(regfast_local_match(reader, NULL, 0, &owner), 0);
-    assert_int_equal(regfast_local_match_many(NULL, &bad, 0, &owner), -EINVAL);
+    assert_int_equal(regfast_local_match(reader, nullptr, 0, &owner), 0);
+    assert_int_equal(regfast_local_match_many(nullptr, &bad, 0, &owner), -EINVAL);
     assert_int_equal(regfast_local_match_many(reader, &bad, 1, &owner), -EINVAL);
-    assert_int_equal(regfast_local_match_many(reader, NULL, 1, &owner), -EINVAL);
-    assert_int_equal(regfast_local_match_many(reader, NULL, 0, NULL), 0);
+    assert_int_equal(regfast_local_match_many(reader, nullptr, 1, &owner), -EINVAL);
+    assert_int_equal(regfast_local_match_many(reader, nullptr, 0, nullptr), 0);
     assert_int_equal(regfast_local_owners(reader, "k", 1, 0, &owner), -EINVAL);
     assert_int_equal(regfast_local_owners(reader, "k", 1, REGFAST_OWNERS_MAX + 1, &owner), -EINVAL);
     assert_int_equal(regfast_local_owners(reader, "k", 1, 1, &owner), 1);
-    regfast_reader_free(NULL);
+    regfast_reader_free(nullptr);
 }
 
 /* ---- zones ---- */
 
 static int number_of(const char *id)
 {
-    return (int)strtol(id + 1, NULL, 10);
+    return (int)strtol(id + 1, nullptr, 10);
 }
 
 /* The zone 0 is the unnamed one. */
@@ -223,8 +223,8 @@ static void put_in_zone(int number, uint32_t weight, int zone, const char *place
                                      .weight = weight,
                                      .has_weight = true,
                                      .placement = placement,
-                                     .meta = zone > 0 ? meta : NULL};
-    assert_true(rf_member_table_put(table, &member, NULL) >= 0);
+                                     .meta = zone > 0 ? meta : nullptr};
+    assert_true(rf_member_table_put(table, &member, nullptr) >= 0);
 }
 
 static struct regfast_choice choose(uint64_t key, struct regfast_match_options options)
@@ -249,15 +249,15 @@ static void check_zones(uint64_t key, const int zones[IDS], int zone, int wanted
     (void)snprintf(name, sizeof(name), "%d", zone);
     const struct regfast_choice choice = choose(key, (struct regfast_match_options){.zone = name});
     assert_string_equal(choice.member.id, all[first < count ? first : 0].id);
-    assert_int_equal(strtol(choice.zone, NULL, 10), zones[number_of(choice.member.id)]);
+    assert_int_equal(strtol(choice.zone, nullptr, 10), zones[number_of(choice.member.id)]);
     assert_true(choice.is_owner);
 
     const int found =
         regfast_local_owners_across_zones(reader, &key, sizeof(key), (size_t)wanted, across);
     assert_int_equal(found, wanted < count ? wanted : count);
-    bool is_taken[IDS] = {0};
+    bool is_taken[IDS] = {};
     for (int at = 0; at < found;) {
-        bool is_used[IDS] = {0};
+        bool is_used[IDS] = {};
         for (int i = 0; i < count && at < found; i++) {
             if (!is_taken[i] && !is_used[zones[number_of(all[i].id)]]) {
                 is_taken[i] = is_used[zones[number_of(all[i].id)]] = true;
@@ -301,7 +301,7 @@ static uint64_t loads[IDS];
 static void put_members(int count, uint32_t step)
 {
     for (int i = 0; i < count; i++) {
-        put_in_zone(i, 1000 + (uint32_t)i * step, 1 + i % 2, NULL);
+        put_in_zone(i, 1000 + (uint32_t)i * step, 1 + i % 2, nullptr);
     }
     assert_int_equal(transmit(), 1);
 }
@@ -402,7 +402,7 @@ static void *run_reader(void *argument)
     while (!atomic_load(&is_over)) {
         const uint64_t key = rf_random_below(&random, 1 + rf_random_below(&random, 100));
         const struct regfast_match_options options = {
-            .size = sizeof(options), .zone = key % 2 == 0 ? "1" : NULL, .spread = 1};
+            .size = sizeof(options), .zone = key % 2 == 0 ? "1" : nullptr, .spread = 1};
         struct regfast_choice choice;
         if (regfast_local_match_with(argument, &key, sizeof(key), &options, &choice) != 0 ||
             choice.zone[0] != '1' + number_of(choice.member.id) % 2 ||
@@ -410,7 +410,7 @@ static void *run_reader(void *argument)
             return argument;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void many_threads_spread_while_the_group_grows_and_shrinks(void **state)
@@ -422,7 +422,7 @@ static void many_threads_spread_while_the_group_grows_and_shrinks(void **state)
     put_members(IDS, 0);
     for (int i = 0; i < THREADS; i++) {
         assert_int_equal(rf_replica_reader_new(replica, &readers[i]), 0);
-        assert_int_equal(pthread_create(&threads[i], NULL, run_reader, readers[i]), 0);
+        assert_int_equal(pthread_create(&threads[i], nullptr, run_reader, readers[i]), 0);
     }
     for (uint32_t round = 1; round < 100; round++) {
         for (int i = 1; i < IDS; i++) {
@@ -444,9 +444,9 @@ static void invalid_options_and_an_empty_ring_are_errors(void **state)
 {
     (void)state;
     struct regfast_choice choice;
-    assert_int_equal(regfast_local_match_with(reader, "k", 1, NULL, &choice), REGFAST_ENOTREADY);
+    assert_int_equal(regfast_local_match_with(reader, "k", 1, nullptr, &choice), REGFAST_ENOTREADY);
     assert_int_equal(transmit(), 1);
-    assert_int_equal(regfast_local_match_with(reader, "k", 1, NULL, &choice), REGFAST_ENOTFOUND);
+    assert_int_equal(regfast_local_match_with(reader, "k", 1, nullptr, &choice), REGFAST_ENOTFOUND);
     char long_zone[REGFAST_NAME_SIZE + 1] = "";
     memset(long_zone, 'z', REGFAST_NAME_SIZE);
     const size_t size = sizeof(struct regfast_match_options);
@@ -458,8 +458,8 @@ static void invalid_options_and_an_empty_ring_are_errors(void **state)
     for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++) {
         assert_int_equal(regfast_local_match_with(reader, "k", 1, &invalid[i], &choice), -EINVAL);
     }
-    assert_int_equal(regfast_local_match_with(NULL, "k", 1, NULL, &choice), -EINVAL);
-    assert_int_equal(regfast_local_match_with(reader, "k", 1, NULL, NULL), -EINVAL);
+    assert_int_equal(regfast_local_match_with(nullptr, "k", 1, nullptr, &choice), -EINVAL);
+    assert_int_equal(regfast_local_match_with(reader, "k", 1, nullptr, nullptr), -EINVAL);
 }
 
 /* Returns the number of steps. */
@@ -557,7 +557,7 @@ static void a_busy_copy_gets_a_table_and_keeps_its_answers(void **state)
     put_number(expected[0], 1000, RF_MEMBER_FAILED);
     assert_int_equal(transmit(), 1);
     assert_true(rf_ring_has_table(rf_replica_view(replica)->ring));
-    assert_int_equal(regfast_local_match(reader, &(uint64_t){0}, 8, &owner), 0);
+    assert_int_equal(regfast_local_match(reader, &(uint64_t){}, 8, &owner), 0);
     assert_int_not_equal(number_of(owner.id), expected[0]);
 }
 
@@ -592,5 +592,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_busy_copy_gets_a_table_and_keeps_its_answers, start,
                                         tear_down),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

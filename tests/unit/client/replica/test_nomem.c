@@ -68,9 +68,9 @@ static int transmit(const struct oracle *oracle)
         }
         size_t size = rf_wire_list_end(&list, part == 0);
         assert_int_equal(rf_wire_watch_reply_decode(frame + RF_WIRE_HEADER_SIZE,
-                                                    size - RF_WIRE_HEADER_SIZE, &page, NULL),
+                                                    size - RF_WIRE_HEADER_SIZE, &page, nullptr),
                          0);
-        code = rf_replica_page(replica, &page, 1, NULL);
+        code = rf_replica_page(replica, &page, 1, nullptr);
     }
     return code;
 }
@@ -79,10 +79,10 @@ static void assert_published(const struct oracle *oracle)
 {
     struct regfast_watch_status status = {.size = sizeof(status)};
     rf_replica_status(replica, 1, 1, &status);
-    assert_int_equal(status.version, oracle == NULL ? 0 : oracle->version);
+    assert_int_equal(status.version, oracle == nullptr ? 0 : oracle->version);
     struct regfast_owner owner;
     int code = regfast_local_match(reader, "k", 1, &owner);
-    if (oracle == NULL) {
+    if (oracle == nullptr) {
         assert_int_equal(code, REGFAST_ENOTREADY);
     } else {
         assert_int_equal(code, 0);
@@ -112,19 +112,19 @@ static void run_scenario(void)
     const struct oracle first = {MEMBERS / 2, -1, 1};
     const struct oracle second = {MEMBERS, 3, 2}; /* one goes, many come */
     const struct oracle third = {MEMBERS, 3, 3};  /* the same, of another version */
-    struct regfast_member_list *list = NULL;
+    struct regfast_member_list *list = nullptr;
     struct regfast_choice choice;
-    int code = rf_replica_new("web", &replica, NULL);
+    int code = rf_replica_new("web", &replica, nullptr);
     if (code < 0) {
         assert_int_equal(code, -ENOMEM);
-        assert_int_equal(rf_replica_new("web", &replica, NULL), 0);
+        assert_int_equal(rf_replica_new("web", &replica, nullptr), 0);
     }
     code = rf_replica_reader_new(replica, &reader);
     if (code < 0) {
         assert_int_equal(code, -ENOMEM);
         assert_int_equal(rf_replica_reader_new(replica, &reader), 0);
     }
-    send_again(NULL, &first);
+    send_again(nullptr, &first);
     assert_published(&first);
     const struct regfast_match_options options = {.size = sizeof(options), .spread = 1};
     code = regfast_local_match_with(reader, "k", 1, &options, &choice);
@@ -141,10 +141,10 @@ static void run_scenario(void)
     assert_published(&second);
     send_again(&second, &third);
     assert_published(&third);
-    code = rf_replica_members(replica, &list, NULL);
+    code = rf_replica_members(replica, &list, nullptr);
     if (code < 0) {
         assert_int_equal(code, -ENOMEM);
-        assert_int_equal(rf_replica_members(replica, &list, NULL), 0);
+        assert_int_equal(rf_replica_members(replica, &list, nullptr), 0);
     }
     assert_int_equal(list->count, MEMBERS - 1);
     regfast_member_list_free(list);
@@ -172,5 +172,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(any_allocation_may_fail_and_what_is_published_stays),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -57,9 +57,9 @@ static const struct rf_group *group_of(const struct server *server)
 
 static void commit(struct server *server)
 {
-    struct rf_catalog *next = NULL;
-    assert_int_equal(rf_member_table_commit(server->table, &next, NULL), 0);
-    if (next != NULL) {
+    struct rf_catalog *next = nullptr;
+    assert_int_equal(rf_member_table_commit(server->table, &next, nullptr), 0);
+    if (next != nullptr) {
         rf_catalog_free(server->catalog);
         server->catalog = next;
     }
@@ -68,8 +68,8 @@ static void commit(struct server *server)
 static void start_server(struct server *server)
 {
     server->instance = ++instances;
-    server->catalog = NULL;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(placement), &server->table, NULL), 0);
+    server->catalog = nullptr;
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(placement), &server->table, nullptr), 0);
     commit(server);
 }
 
@@ -99,7 +99,7 @@ static void put(struct server *server, int number, uint32_t replicas, enum rf_me
                                      .weight = replicas,
                                      .has_weight = true,
                                      .state = state};
-    assert_true(rf_member_table_put(server->table, &member, NULL) >= 0);
+    assert_true(rf_member_table_put(server->table, &member, nullptr) >= 0);
 }
 
 static void forget(struct server *server, int number)
@@ -113,9 +113,9 @@ static void forget(struct server *server, int number)
 
 static void disconnect(void)
 {
-    if (connected != NULL) {
+    if (connected != nullptr) {
         rf_replica_disconnected(replica);
-        connected = NULL;
+        connected = nullptr;
         has_page_left = false;
     }
 }
@@ -144,7 +144,7 @@ static bool next_page(uint8_t frame[RF_WIRE_PAGE_SIZE_MAX], struct rf_wire_watch
                                        connected->instance, 1, frame, RF_WIRE_PAGE_SIZE_MAX);
     assert_true(size > 0);
     assert_int_equal(rf_wire_watch_reply_decode(frame + RF_WIRE_HEADER_SIZE,
-                                                size - RF_WIRE_HEADER_SIZE, ret_page, NULL),
+                                                size - RF_WIRE_HEADER_SIZE, ret_page, nullptr),
                      0);
     return true;
 }
@@ -170,7 +170,7 @@ static int take_page(uint32_t count_max)
             assert_true(rf_wire_watch_next(&page_left.changes, &change));
         }
     }
-    return rf_replica_page(replica, &page, now_ns, NULL);
+    return rf_replica_page(replica, &page, now_ns, nullptr);
 }
 
 /* Pages until an update is complete. */
@@ -198,9 +198,9 @@ static void assert_answers(const struct rf_group *group, uint64_t version)
     for (uint64_t key = 0; key < KEYS; key++) {
         struct regfast_owner owner;
         const uint64_t hash = rf_placement_hash(placement, &key, sizeof(key));
-        const struct rf_member *wanted = group == NULL ? NULL : rf_group_owner(group, hash);
+        const struct rf_member *wanted = group == nullptr ? nullptr : rf_group_owner(group, hash);
         int code = regfast_local_match(reader, &key, sizeof(key), &owner);
-        if (wanted == NULL) {
+        if (wanted == nullptr) {
             assert_int_equal(code, REGFAST_ENOTFOUND);
         } else {
             assert_int_equal(code, 0);
@@ -214,21 +214,21 @@ static void assert_answers(const struct rf_group *group, uint64_t version)
 static void assert_published(const struct server *server)
 {
     const struct rf_group *group = group_of(server);
-    const uint64_t version = group == NULL ? server->catalog->version : group->version;
+    const uint64_t version = group == nullptr ? server->catalog->version : group->version;
     const struct regfast_watch_status status = status_now();
     assert_int_equal(status.version, version);
-    assert_true(status.digest == (group == NULL ? 0 : group->digest));
-    assert_int_equal(status.members_count, group == NULL ? 0 : group->members_count);
-    assert_int_equal(status.in_ring_count, group == NULL ? 0 : group->in_ring_count);
+    assert_true(status.digest == (group == nullptr ? 0 : group->digest));
+    assert_int_equal(status.members_count, group == nullptr ? 0 : group->members_count);
+    assert_int_equal(status.in_ring_count, group == nullptr ? 0 : group->in_ring_count);
     assert_int_equal(status.state, REGFAST_WATCH_LIVE);
     assert_int_equal(status.age_ms, 0);
     assert_int_equal(status.registry[7] - '0', server - servers);
 
-    struct regfast_member_list *list = NULL;
-    assert_int_equal(rf_replica_members(replica, &list, NULL), 0);
+    struct regfast_member_list *list = nullptr;
+    assert_int_equal(rf_replica_members(replica, &list, nullptr), 0);
     assert_int_equal(list->version, version);
     assert_int_equal(list->count, status.members_count);
-    for (size_t i = 0; group != NULL && i < list->count; i++) {
+    for (size_t i = 0; group != nullptr && i < list->count; i++) {
         assert_string_equal(list->members[i]->id, rf_group_member_at(group, i)->id);
         assert_string_equal(list->members[i]->addr, rf_group_member_at(group, i)->addr);
         assert_int_equal(list->members[i]->weight, rf_group_member_at(group, i)->weight);
@@ -243,12 +243,12 @@ static void start_with(enum rf_placement with)
     placement = with;
     now_ns = 1;
     instances = 0;
-    connected = NULL;
+    connected = nullptr;
     has_page_left = false;
     for (int i = 0; i < SERVERS; i++) {
         start_server(&servers[i]);
     }
-    assert_int_equal(rf_replica_new("web", &replica, NULL), 0);
+    assert_int_equal(rf_replica_new("web", &replica, nullptr), 0);
     assert_int_equal(rf_replica_reader_new(replica, &reader), 0);
 }
 
@@ -302,7 +302,7 @@ static void change_something(struct rf_random *random, struct server *server)
                                          : rf_random_below(random, 2) == 0 ? RF_MEMBER_LEFT
                                                                            : RF_MEMBER_FAILED;
             const struct rf_member *member = rf_member_table_find(server->table, "web", id);
-            if (member != NULL) {
+            if (member != nullptr) {
                 put(server, i, member->weight, state);
             }
         }
@@ -341,13 +341,13 @@ struct in_ring {
 
 static int number_of(const char *id)
 {
-    return (int)strtol(id + 1, NULL, 10);
+    return (int)strtol(id + 1, nullptr, 10);
 }
 
 static void note_ring(struct in_ring *ring, const struct rf_group *group)
 {
     memset(ring, 0, sizeof(*ring));
-    for (size_t i = 0; group != NULL && i < group->members_count; i++) {
+    for (size_t i = 0; group != nullptr && i < group->members_count; i++) {
         if (rf_member_is_in_ring(rf_group_member_at(group, i))) {
             ring->is_in[number_of(rf_group_member_at(group, i)->id)] = true;
             ring->count++;
@@ -359,7 +359,7 @@ static void note_ring(struct in_ring *ring, const struct rf_group *group)
 static size_t count_known(const struct in_ring *ring, const struct rf_group *group)
 {
     size_t count = 0;
-    for (size_t i = 0; group != NULL && i < group->members_count; i++) {
+    for (size_t i = 0; group != nullptr && i < group->members_count; i++) {
         count += ring->is_in[number_of(rf_group_member_at(group, i)->id)];
     }
     return count;
@@ -378,7 +378,7 @@ static void step(struct rf_random *random, struct in_ring *ring, struct counts *
             change_something(random, server);
         }
     }
-    if (connected == NULL || rf_random_below(random, 40) == 0) {
+    if (connected == nullptr || rf_random_below(random, 40) == 0) {
         counts->lost += cursor.is_in_progress || has_page_left;
         connect_to(&servers[rf_random_below(random, SERVERS)]);
         counts->resumed += cursor.version > 0;
@@ -389,7 +389,7 @@ static void step(struct rf_random *random, struct in_ring *ring, struct counts *
                                                               : rf_random_below(random, 4);
     const int code = take_page((uint32_t)count_max);
     const struct rf_group *group = group_of(connected);
-    const size_t in_ring_count = group == NULL ? 0 : group->in_ring_count;
+    const size_t in_ring_count = group == nullptr ? 0 : group->in_ring_count;
     if (code == RF_EUNAVAILABLE) {
         counts->refused++;
         assert_null(group);
@@ -420,8 +420,8 @@ static void published_is_what_a_registry_knew_whatever_happens(void **state)
     for (int i = 0; i < 2; i++) {
         const uint64_t seed = 20261125 + (uint64_t)i;
         struct rf_random random = {.state = seed};
-        struct in_ring ring = {0};
-        struct counts counts = {0};
+        struct in_ring ring = {};
+        struct counts counts = {};
         start_with(placements[i]);
         for (int at = 0; at < STEPS; at++) {
             step(&random, &ring, &counts);
@@ -435,7 +435,7 @@ static void published_is_what_a_registry_knew_whatever_happens(void **state)
                     counts.empty > 2);
         assert_true(counts.lost > 5 && counts.resumed > 5);
         assert_int_equal(status_now().resyncs, 0);
-        assert_int_equal(tear_down(NULL), 0);
+        assert_int_equal(tear_down(nullptr), 0);
     }
 }
 
@@ -445,11 +445,11 @@ static void replica_that_knows_nothing_says_so(void **state)
 {
     (void)state;
     struct regfast_owner owner;
-    struct regfast_member_list *list = NULL;
-    struct rf_error err = {0};
+    struct regfast_member_list *list = nullptr;
+    struct rf_error err = {};
     assert_int_equal(regfast_local_match(reader, "k", 1, &owner), REGFAST_ENOTREADY);
     assert_int_equal(rf_replica_members(replica, &list, &err), REGFAST_ENOTREADY);
-    assert_true(strstr(err.text, "web") != NULL);
+    assert_true(strstr(err.text, "web") != nullptr);
     assert_int_equal(status_now().state, REGFAST_WATCH_EMPTY);
     connect_to(&servers[0]);
     assert_int_equal(regfast_local_match(reader, "k", 1, &owner), REGFAST_ENOTREADY);
@@ -542,7 +542,7 @@ static void group_that_does_not_gossip_may_be_gone_at_another_registry(void **st
                                          .weight = 1,
                                          .has_weight = true,
                                          .source = source};
-        assert_true(rf_member_table_put(servers[0].table, &member, NULL) >= 0);
+        assert_true(rf_member_table_put(servers[0].table, &member, nullptr) >= 0);
         commit(&servers[0]);
         connect_to(&servers[0]);
         assert_int_equal(take_update(), 1);
@@ -559,8 +559,8 @@ static void digest_that_is_not_that_of_the_members_starts_anew(void **state)
 {
     (void)state;
     static uint8_t frame[RF_WIRE_PAGE_SIZE_MAX];
-    struct rf_wire_watch_reply page = {0};
-    struct rf_error err = {0};
+    struct rf_wire_watch_reply page = {};
+    struct rf_error err = {};
     uint64_t instance;
     uint64_t version;
     put(&servers[0], 1, 1, RF_MEMBER_ALIVE);
@@ -572,7 +572,7 @@ static void digest_that_is_not_that_of_the_members_starts_anew(void **state)
     assert_true(next_page(frame, &page));
     page.head.digest++;
     assert_int_equal(rf_replica_page(replica, &page, now_ns, &err), RF_EDIGEST);
-    assert_true(strstr(err.text, "digest") != NULL && strstr(err.text, "web") != NULL);
+    assert_true(strstr(err.text, "digest") != nullptr && strstr(err.text, "web") != nullptr);
     assert_int_equal(status_now().resyncs, 1);
     assert_int_equal(status_now().in_ring_count, 1);
     page.head.digest--;
@@ -593,9 +593,9 @@ static int take_odd(const struct rf_wire_watch_head *head, bool more)
     assert_int_equal(rf_wire_watch_reply_begin(&list, frame, sizeof(frame), 1, head), 0);
     size_t size = rf_wire_list_end(&list, more);
     assert_int_equal(rf_wire_watch_reply_decode(frame + RF_WIRE_HEADER_SIZE,
-                                                size - RF_WIRE_HEADER_SIZE, &page, NULL),
+                                                size - RF_WIRE_HEADER_SIZE, &page, nullptr),
                      0);
-    return rf_replica_page(replica, &page, now_ns, NULL);
+    return rf_replica_page(replica, &page, now_ns, nullptr);
 }
 
 static void pages_that_do_not_follow_are_refused(void **state)
@@ -667,7 +667,7 @@ static void entire_group_may_be_replaced_by_another_of_the_largest_size(void **s
                                              .weight = 1,
                                              .has_weight = true,
                                              .state = RF_MEMBER_ALIVE};
-            assert_int_equal(rf_member_table_put(servers[round].table, &member, NULL), 1);
+            assert_int_equal(rf_member_table_put(servers[round].table, &member, nullptr), 1);
         }
         commit(&servers[round]);
         connect_to(&servers[round]);
@@ -701,9 +701,9 @@ static void update_over_a_limit_leaves_the_old_answers(void **state)
         }
         size_t size = rf_wire_list_end(&list, true);
         assert_int_equal(rf_wire_watch_reply_decode(frame + RF_WIRE_HEADER_SIZE,
-                                                    size - RF_WIRE_HEADER_SIZE, &page, NULL),
+                                                    size - RF_WIRE_HEADER_SIZE, &page, nullptr),
                          0);
-        code = rf_replica_page(replica, &page, now_ns, NULL);
+        code = rf_replica_page(replica, &page, now_ns, nullptr);
         assert_true(i < 300);
     }
     assert_int_equal(code, RF_ELIMIT);
@@ -736,5 +736,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(update_over_a_limit_leaves_the_old_answers, start,
                                         tear_down),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -44,13 +44,13 @@ static struct {
 static void use_placement(const char *text)
 {
     struct rf_placement_spec spec;
-    assert_int_equal(rf_placement_spec_parse(text, &spec, NULL), 0);
+    assert_int_equal(rf_placement_spec_parse(text, &spec, nullptr), 0);
     rf_catalog_free(catalog);
     rf_member_table_free(table);
-    catalog = NULL;
-    cursor = (struct rf_watch_cursor){0};
+    catalog = nullptr;
+    cursor = (struct rf_watch_cursor){};
     instance++;
-    assert_int_equal(rf_member_table_new(spec, &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(spec, &table, nullptr), 0);
 }
 
 static int start(void **state)
@@ -58,7 +58,7 @@ static int start(void **state)
     (void)state;
     memset(keys, 0, sizeof(keys));
     use_placement("v2");
-    assert_int_equal(rf_replica_new("web", &replica, NULL), 0);
+    assert_int_equal(rf_replica_new("web", &replica, nullptr), 0);
     assert_int_equal(rf_replica_reader_new(replica, &reader), 0);
     assert_int_equal(rf_tracker_new(replica, "m0", &tracker), 0);
     rf_replica_connected(replica, "r");
@@ -73,8 +73,8 @@ static int tear_down(void **state)
     rf_replica_free(replica);
     rf_catalog_free(catalog);
     rf_member_table_free(table);
-    catalog = NULL;
-    table = NULL;
+    catalog = nullptr;
+    table = nullptr;
     return 0;
 }
 
@@ -91,7 +91,7 @@ static void put_since(unsigned number, uint32_t weight, uint64_t since_ms)
                                      .has_weight = true,
                                      .since_ms = since_ms,
                                      .state = weight > 0 ? RF_MEMBER_ALIVE : RF_MEMBER_LEFT};
-    assert_true(rf_member_table_put(table, &member, NULL) >= 0);
+    assert_true(rf_member_table_put(table, &member, nullptr) >= 0);
 }
 
 static void put(unsigned number, uint32_t weight)
@@ -102,9 +102,9 @@ static void put(unsigned number, uint32_t weight)
 static bool next_page(struct rf_wire_watch_reply *ret_page)
 {
     static uint8_t frame[RF_WIRE_PAGE_SIZE_MAX];
-    struct rf_catalog *next = NULL;
-    assert_int_equal(rf_member_table_commit(table, &next, NULL), 0);
-    if (next != NULL) {
+    struct rf_catalog *next = nullptr;
+    assert_int_equal(rf_member_table_commit(table, &next, nullptr), 0);
+    if (next != nullptr) {
         rf_catalog_free(catalog);
         catalog = next;
     }
@@ -115,7 +115,7 @@ static bool next_page(struct rf_wire_watch_reply *ret_page)
     const size_t size =
         rf_watch_page_encode(&cursor, group, catalog, instance, 1, frame, sizeof(frame));
     assert_int_equal(rf_wire_watch_reply_decode(frame + RF_WIRE_HEADER_SIZE,
-                                                size - RF_WIRE_HEADER_SIZE, ret_page, NULL),
+                                                size - RF_WIRE_HEADER_SIZE, ret_page, nullptr),
                      0);
     return true;
 }
@@ -129,7 +129,7 @@ static void transmit(void)
 {
     struct rf_wire_watch_reply page;
     while (next_page(&page)) {
-        assert_true(rf_replica_page(replica, &page, 1, NULL) >= 0);
+        assert_true(rf_replica_page(replica, &page, 1, nullptr) >= 0);
         renew();
     }
 }
@@ -165,14 +165,14 @@ static bool is_readable(int timeout_ms)
 
 static void assert_no_news(void)
 {
-    struct regfast_moves *moves = NULL;
+    struct regfast_moves *moves = nullptr;
     assert_false(is_readable(0));
     assert_int_equal(regfast_tracker_next(tracker, &moves), 0);
 }
 
 static struct regfast_moves *take(void)
 {
-    struct regfast_moves *moves = NULL;
+    struct regfast_moves *moves = nullptr;
     assert_true(is_readable(MINUTE_MS));
     assert_int_equal(regfast_tracker_next(tracker, &moves), 1);
     return moves;
@@ -180,8 +180,8 @@ static struct regfast_moves *take(void)
 
 static void assert_move(const struct regfast_move *move, bool is_expected, const char *id)
 {
-    assert_int_equal(move != NULL, is_expected);
-    if (move != NULL) {
+    assert_int_equal(move != nullptr, is_expected);
+    if (move != nullptr) {
         assert_string_equal(move->id, id);
         assert_true(move->share > 0 && move->share < 1.000001);
     }
@@ -190,7 +190,7 @@ static void assert_move(const struct regfast_move *move, bool is_expected, const
 /* Returns the number of keys that went both ways. */
 static int check_history(void)
 {
-    struct regfast_moves *moves = NULL;
+    struct regfast_moves *moves = nullptr;
     int both = 0;
     assert_true(regfast_tracker_next(tracker, &moves) >= 0);
     for (int key = 0; key < KEYS; key++) {
@@ -347,7 +347,7 @@ static void only_a_second_change_of_a_member_ends_deferring(void **state)
         put(number, 30);
         assert_true(next_page(&page));
         assert_false(rf_trackers_would_miss(replica, &page));
-        assert_int_equal(rf_replica_defer(replica, &page, 1, NULL), 0);
+        assert_int_equal(rf_replica_defer(replica, &page, 1, nullptr), 0);
     }
     for (unsigned number = 1; number < 3; number++) {
         put(number, 0);
@@ -355,7 +355,7 @@ static void only_a_second_change_of_a_member_ends_deferring(void **state)
         assert_true(rf_trackers_would_miss(replica, &page));
     }
     regfast_tracker_free(tracker);
-    tracker = NULL;
+    tracker = nullptr;
     assert_false(rf_trackers_would_miss(replica, &page));
 }
 
@@ -395,12 +395,12 @@ static void a_failed_allocation_hides_no_lost_key(void **state)
     bool has_failed = true;
     for (size_t count = 1; has_failed; count++) {
         struct rf_wire_watch_reply page;
-        struct regfast_moves *moves = NULL;
+        struct regfast_moves *moves = nullptr;
         start_with_two();
         put(2, 40);
         assert_true(next_page(&page));
         failing_alloc_in = count;
-        (void)!rf_replica_page(replica, &page, 1, NULL);
+        (void)!rf_replica_page(replica, &page, 1, nullptr);
         if (regfast_tracker_next(tracker, &moves) == -ENOMEM) {
             assert_int_equal(regfast_tracker_next(tracker, &moves), 1);
         }
@@ -410,7 +410,7 @@ static void a_failed_allocation_hides_no_lost_key(void **state)
         for (int key = 0; key < KEYS; key++) {
             assert_true(!keys[key].is_lost || regfast_moves_lost(moves, &key, sizeof(key)));
         }
-        imprecise += moves != NULL && moves->lost[0]->share == 1;
+        imprecise += moves != nullptr && moves->lost[0]->share == 1;
         regfast_moves_free(moves);
         tear_down(state);
         start(state);
@@ -471,10 +471,10 @@ static void a_copy_with_unpublished_changes_is_not_renewed(void **state)
     rf_replica_renew(replica, 0);
     put(0, 0);
     assert_true(next_page(&page));
-    assert_int_equal(rf_replica_defer(replica, &page, 1, NULL), 0);
+    assert_int_equal(rf_replica_defer(replica, &page, 1, nullptr), 0);
     renew();
     assert_false(ownership_of(1).is_current);
-    assert_int_equal(rf_replica_flush(replica, 1, NULL), 1);
+    assert_int_equal(rf_replica_flush(replica, 1, nullptr), 1);
     renew();
     assert_true(ownership_of(1).is_current);
 }
@@ -488,7 +488,7 @@ static void *toggle(void *is_done)
         transmit();
     }
     atomic_store((atomic_bool *)is_done, true);
-    return NULL;
+    return nullptr;
 }
 
 static void a_loss_can_be_collected_as_soon_as_a_lookup_shows_it(void **state)
@@ -501,20 +501,20 @@ static void a_loss_can_be_collected_as_soon_as_a_lookup_shows_it(void **state)
     while (ownership_of(key).is_mine) {
         key++;
     }
-    assert_int_equal(pthread_create(&thread, NULL, toggle, &is_done), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, toggle, &is_done), 0);
     for (bool is_cached = false; !atomic_load(&is_done);) {
         struct regfast_tracker *other;
-        struct regfast_moves *moves = NULL;
+        struct regfast_moves *moves = nullptr;
         const bool is_mine = ownership_of(key).is_mine;
         assert_true(regfast_tracker_next(tracker, &moves) >= 0);
-        const bool is_lost = regfast_moves_lost(moves, &key, sizeof(key)) != NULL;
+        const bool is_lost = regfast_moves_lost(moves, &key, sizeof(key)) != nullptr;
         assert_true(!is_cached || is_mine || is_lost);
         is_cached = is_mine && !is_lost;
         regfast_moves_free(moves);
         assert_int_equal(rf_tracker_new(replica, "m1", &other), 0);
         regfast_tracker_free(other);
     }
-    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(pthread_join(thread, nullptr), 0);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, start, tear_down)
@@ -535,5 +535,5 @@ int main(void)
         TEST(a_copy_with_unpublished_changes_is_not_renewed),
         TEST(a_loss_can_be_collected_as_soon_as_a_lookup_shows_it),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

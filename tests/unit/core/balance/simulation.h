@@ -109,16 +109,16 @@ static inline void publish(void)
     for (size_t i = 0; i < sim.scenario.members_count; i++) {
         struct member *member = &sim.members[i];
         const char *disabled = member->rebalancer.disabled;
-        member->listed.disabled_points = disabled[0] != '\0' ? disabled : NULL;
+        member->listed.disabled_points = disabled[0] != '\0' ? disabled : nullptr;
         member->listed.load = i == 0 && sim.scenario.lie != 0
                                   ? sim.scenario.lie
                                   : member->reports[sim.scenario.late_rounds];
-        assert_true(rf_member_table_put(sim.table, &member->listed, NULL) >= 0);
+        assert_true(rf_member_table_put(sim.table, &member->listed, nullptr) >= 0);
     }
-    const uint64_t digest = sim.group != NULL ? sim.group->digest : 0;
-    struct rf_catalog *next = NULL;
-    assert_int_equal(rf_member_table_commit(sim.table, &next, NULL), 0);
-    if (next != NULL) {
+    const uint64_t digest = sim.group != nullptr ? sim.group->digest : 0;
+    struct rf_catalog *next = nullptr;
+    assert_int_equal(rf_member_table_commit(sim.table, &next, nullptr), 0);
+    if (next != nullptr) {
         rf_catalog_free(sim.catalog);
         sim.catalog = next;
         sim.group = rf_catalog_group_at(next, 0);
@@ -126,7 +126,7 @@ static inline void publish(void)
     for (size_t i = 0; digest != sim.group->digest && i < sim.scenario.keys_count; i++) {
         struct key *key = &sim.keys[i];
         const uint16_t slot = rf_ring_owner(sim.group->ring, key->hash);
-        const size_t owner = strtoul(rf_group_slot(sim.group, slot)->id, NULL, 10);
+        const size_t owner = strtoul(rf_group_slot(sim.group, slot)->id, nullptr, 10);
         if (digest != 0 && owner != key->owner) {
             sim.moved += key->share;
             key->cold_count = sim.scenario.cold_rounds;
@@ -139,9 +139,9 @@ static inline void finish(void)
 {
     rf_catalog_free(sim.catalog);
     rf_member_table_free(sim.table);
-    sim.catalog = NULL;
-    sim.table = NULL;
-    sim.group = NULL;
+    sim.catalog = nullptr;
+    sim.table = nullptr;
+    sim.group = nullptr;
 }
 
 static inline void start(struct scenario scenario, unsigned seed)
@@ -150,11 +150,12 @@ static inline void start(struct scenario scenario, unsigned seed)
     sim.scenario = scenario;
     sim.random.state = seed;
     sim.factor = 1;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &sim.table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &sim.table, nullptr),
+                     0);
     for (size_t i = 0; i < scenario.members_count; i++) {
         (void)snprintf(sim.members[i].id, sizeof(sim.members[i].id), "%u", (unsigned)i);
         memset(sim.members[i].reports, 0, sizeof(sim.members[i].reports));
-        start_member(&sim.members[i], NULL);
+        start_member(&sim.members[i], nullptr);
     }
     double sum = 0;
     for (size_t i = 0; i < scenario.keys_count; i++) {
@@ -177,7 +178,7 @@ static inline uint32_t cost_factor(const struct key *key)
 static inline void run_round(void)
 {
     static struct rf_meter_sample sample;
-    double squares[MEMBERS_MAX] = {0};
+    double squares[MEMBERS_MAX] = {};
     const double requests = REQUESTS * sim.factor * (double)sim.scenario.members_count;
     for (size_t i = 0; i < sim.scenario.keys_count; i++) {
         struct key *key = &sim.keys[i];

@@ -16,7 +16,7 @@
 enum { ZONES_COUNT = 4, OWNERS_COUNT = 7 };
 
 static const char *const zones[ZONES_COUNT] = {"", "a", "b", "c"};
-static const char *const metas[ZONES_COUNT] = {NULL, "zone=a\n", "zone=b\n", "zone=c\n"};
+static const char *const metas[ZONES_COUNT] = {nullptr, "zone=a\n", "zone=b\n", "zone=c\n"};
 
 static struct rf_member_table *table;
 static struct rf_catalog *catalog;
@@ -25,7 +25,7 @@ static struct rf_balancer balancer;
 
 static void start(enum rf_placement placement)
 {
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(placement), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(placement), &table, nullptr), 0);
 }
 
 static void finish(void)
@@ -33,7 +33,7 @@ static void finish(void)
     rf_balancer_fini(&balancer);
     rf_catalog_free(catalog);
     rf_member_table_free(table);
-    catalog = NULL;
+    catalog = nullptr;
 }
 
 /* The weight 0 removes the member. */
@@ -48,16 +48,16 @@ static void put(size_t number, size_t zone, uint32_t weight, const char *addr)
                                      .has_weight = true,
                                      .meta = metas[zone]};
     const int code = weight == 0 ? rf_member_table_remove(table, "web", id)
-                                 : rf_member_table_put(table, &member, NULL);
+                                 : rf_member_table_put(table, &member, nullptr);
     assert_true(code >= 0);
 }
 
 /* Commits the changes. Returns the work of the first lookup in a zone after them. */
 static size_t follow(void)
 {
-    struct rf_catalog *next = NULL;
-    assert_int_equal(rf_member_table_commit(table, &next, NULL), 0);
-    if (next != NULL) {
+    struct rf_catalog *next = nullptr;
+    assert_int_equal(rf_member_table_commit(table, &next, nullptr), 0);
+    if (next != nullptr) {
         rf_catalog_free(catalog);
         catalog = next;
     }
@@ -82,7 +82,7 @@ static void only_pages_with_new_zones_or_weights_are_indexed_again(void **state)
         put(i, i % ZONES_COUNT, 1000, "h:2");
     }
     assert_true(follow() < whole_work / 20);
-    put(7, 0, 0, NULL);
+    put(7, 0, 0, nullptr);
     assert_true(follow() < whole_work / 20);
     finish();
 }
@@ -98,7 +98,7 @@ static void assert_same_owners(struct rf_balancer *fresh, uint64_t hash, const c
     assert_int_equal(choice.slot, expected.slot);
     assert_string_equal(choice.zone, expected.zone);
 
-    uint16_t slots[2][OWNERS_COUNT] = {0};
+    uint16_t slots[2][OWNERS_COUNT] = {};
     assert_int_equal(rf_balancer_across_zones(&balancer, hash, OWNERS_COUNT, slots[0]),
                      rf_balancer_across_zones(fresh, hash, OWNERS_COUNT, slots[1]));
     assert_memory_equal(slots[0], slots[1], sizeof(slots[0]));
@@ -131,7 +131,7 @@ static void run_history(enum rf_placement placement, size_t members_max, int ste
     for (int step = 0; step < steps_count; step++) {
         change(&random, members_max);
         (void)follow();
-        struct rf_balancer fresh = {0};
+        struct rf_balancer fresh = {};
         assert_int_equal(rf_balancer_use(&fresh, group), 0);
         for (size_t i = 0; i < 40; i++) {
             assert_same_owners(&fresh, rf_random_next(&random), zones[i % ZONES_COUNT]);
@@ -156,5 +156,5 @@ int main(void)
         cmocka_unit_test(only_pages_with_new_zones_or_weights_are_indexed_again),
         cmocka_unit_test(owners_never_differ_from_those_of_a_new_index),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -16,8 +16,8 @@ enum { ITEMS_MAX = 128 };
 
 static int load_vectors(void **state)
 {
-    *state = json_load_file(RF_TESTS_DIR "/vectors/rebalancing/decisions.json", 0, NULL);
-    return *state != NULL ? 0 : -1;
+    *state = json_load_file(RF_TESTS_DIR "/vectors/rebalancing/decisions.json", 0, nullptr);
+    return *state != nullptr ? 0 : -1;
 }
 
 static int free_vectors(void **state)

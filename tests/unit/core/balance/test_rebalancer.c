@@ -42,9 +42,9 @@ static double heaviest_key(void)
 static void expect_at_most(const char *what, void (*measure)(unsigned seed, double figures[2]),
                            double first_max, double second_max)
 {
-    double means[2] = {0};
+    double means[2] = {};
     for (unsigned seed = 1; seed <= seeds_count; seed++) {
-        double figures[2] = {0};
+        double figures[2] = {};
         measure(seed, figures);
         means[0] += figures[0] / seeds_count;
         means[1] += figures[1] / seeds_count;
@@ -272,7 +272,7 @@ static void the_meter_charges_the_point_that_owns_the_key(void **state)
 
 int main(int argc, char **argv)
 {
-    seeds_count = argc > 1 ? (unsigned)strtoul(argv[1], NULL, 10) : 1;
+    seeds_count = argc > 1 ? (unsigned)strtoul(argv[1], nullptr, 10) : 1;
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(tenants_come_to_rest_with_late_reports_and_cold_keys),
         cmocka_unit_test(an_untrue_report_neither_stops_the_others_nor_draws_their_load),
@@ -287,6 +287,6 @@ int main(int argc, char **argv)
         cmocka_unit_test(a_rolling_restart_keeps_the_balance),
         cmocka_unit_test(a_member_takes_its_points_back_when_the_heavy_keys_have_gone),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL) +
-           (argc > 1 ? cmocka_run_group_tests(long_tests, NULL, NULL) : 0);
+    return cmocka_run_group_tests(tests, nullptr, nullptr) +
+           (argc > 1 ? cmocka_run_group_tests(long_tests, nullptr, nullptr) : 0);
 }

@@ -66,10 +66,10 @@ static void read_key(char *line)
     const char *key = strsep(&line, "\t");
     double *requests = add_key();
     size_t count = 0;
-    while (line != NULL && count < table.intervals_count) {
+    while (line != nullptr && count < table.intervals_count) {
         requests[count++] = (double)read_number(key, strsep(&line, "\t"), 0, UINT32_MAX);
     }
-    if (line != NULL || count < table.intervals_count) {
+    if (line != nullptr || count < table.intervals_count) {
         errx(2, "key '%s': expected %zu counts, each after a tab", key, table.intervals_count);
     }
 }
@@ -79,7 +79,7 @@ static void read_table(const char *path)
     char seconds[16];
     char count[16];
     FILE *file = fopen(path, "re");
-    if (file == NULL) {
+    if (file == nullptr) {
         err(2, "%s", path);
     }
     if (fscanf(file, "# interval_s %15s intervals %15s ", seconds, count) != 2) {
@@ -88,7 +88,7 @@ static void read_table(const char *path)
     table.interval_s = read_number("interval_s", seconds, 1, 3600);
     table.intervals_count =
         read_number("intervals", count, HOURS_MIN * 3600 / table.interval_s, INTERVALS_MAX);
-    char *line = NULL;
+    char *line = nullptr;
     size_t capacity = 0;
     while (getline(&line, &capacity, file) > 0) {
         read_key(line);
@@ -182,12 +182,12 @@ static struct figures replay(enum situation situation)
 {
     const size_t windows_count = table.intervals_count * table.interval_s / ROUND_S / WINDOW;
     double *peaks = calloc(windows_count, sizeof(peaks[0]));
-    double recent[KEYS_MAX] = {0};
-    struct window sum = {0};
+    double recent[KEYS_MAX] = {};
+    struct window sum = {};
     size_t count = 0;
     assert_non_null(peaks);
     for (size_t first = 0; first < windows_count * WINDOW; first += WINDOW) {
-        struct window window = {0};
+        struct window window = {};
         for (size_t round = first; round < first + WINDOW; round++) {
             disturb(situation, round);
             replay_round(round, recent, &window);
@@ -218,7 +218,7 @@ static struct figures measure(enum situation situation, size_t members_count, un
                                       .keys_count = table.keys_count,
                                       .late_rounds = situation == LATE ? LATE_MAX : 0,
                                       .cold_rounds = situation == COLD ? WINDOW : 0};
-    struct figures means = {0};
+    struct figures means = {};
     for (unsigned seed = 1; seed <= seeds_count; seed++) {
         start(scenario, seed);
         for (size_t i = 0; i < members_count; i++) {
@@ -272,7 +272,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(a_flapping_member_does_not_stop_rebalancing),
     };
     if (argc == 1) {
-        return cmocka_run_group_tests(tests, generate_bursts, NULL);
+        return cmocka_run_group_tests(tests, generate_bursts, nullptr);
     }
     const size_t members_count = argc > 2 ? read_number("members", argv[2], 2, MEMBERS_MAX) : 5;
     const unsigned seeds = argc > 3 ? (unsigned)read_number("seeds", argv[3], 1, SEEDS_MAX) : 6;

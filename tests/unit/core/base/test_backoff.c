@@ -13,7 +13,7 @@ static void the_limit_doubles_up_to_the_maximum_after_any_number_of_failures(voi
     (void)state;
     uint64_t expected = 50;
     for (unsigned failures = 0; failures < 200; failures++) {
-        assert_int_equal(rf_backoff_ns(failures, 50, 2000, NULL), expected);
+        assert_int_equal(rf_backoff_ns(failures, 50, 2000, nullptr), expected);
         expected = expected < 1000 ? 2 * expected : 2000;
     }
 }
@@ -35,5 +35,5 @@ int main(void)
         cmocka_unit_test(the_limit_doubles_up_to_the_maximum_after_any_number_of_failures),
         cmocka_unit_test(jitter_covers_the_upper_half_of_the_limit),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

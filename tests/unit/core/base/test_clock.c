@@ -25,7 +25,7 @@ static void clocks_never_go_back(void **state)
 static void the_time_of_day_is_that_of_the_system(void **state)
 {
     (void)state;
-    time_t before_s = time(NULL);
+    time_t before_s = time(nullptr);
     uint64_t now_ns = rf_clock_wall_ns();
     assert_uint_in_range(now_ns / RF_S, (uint64_t)before_s, (uint64_t)before_s + 60);
 }
@@ -63,5 +63,5 @@ int main(void)
         cmocka_unit_test(the_time_of_day_is_that_of_the_system),
         cmocka_unit_test(times_become_seconds_and_nanoseconds),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -48,7 +48,7 @@ static void durations_are_parsed_and_formatted(void **state)
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         uint64_t ns;
-        assert_int_equal(rf_duration_parse(cases[i].text, &ns, NULL), 0);
+        assert_int_equal(rf_duration_parse(cases[i].text, &ns, nullptr), 0);
         assert_true(ns == cases[i].ns);
         assert_string_equal(RF_DURATION_TEXT(ns), cases[i].formatted);
     }
@@ -60,5 +60,5 @@ int main(void)
         cmocka_unit_test(invalid_durations_are_refused_with_the_remedy),
         cmocka_unit_test(durations_are_parsed_and_formatted),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

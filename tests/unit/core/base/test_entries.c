@@ -16,7 +16,7 @@
 static const char *trace(const char *list)
 {
     static char text[256];
-    struct rf_error err = {0};
+    struct rf_error err = {};
     struct rf_entries entries = rf_entries(list);
     const char *entry;
     size_t size;
@@ -57,7 +57,7 @@ static void entries_are_cut_in_place(void **state)
 {
     (void)state;
     const char *entries[2] = {"before", "before"};
-    struct rf_error err = {0};
+    struct rf_error err = {};
     char one[] = "a:1 ";
     char two[] = " a:1 , b:2 ";
     char three[] = "a:1,b:2,c:3";
@@ -81,5 +81,5 @@ int main(void)
         cmocka_unit_test(empty_entries_are_skipped_and_an_empty_list_is_refused),
         cmocka_unit_test(entries_are_cut_in_place),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -13,7 +13,7 @@
 static void error_prefixes_read_from_the_outside_in(void **state)
 {
     (void)state;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     assert_int_equal(rf_error_set(&err, -EINVAL, "replicas '%s': not a number", "abc"), -EINVAL);
     assert_int_equal(rf_error_prefix(&err, -EINVAL, "member '%s'", "a"), -EINVAL);
     assert_string_equal(err.text, "member 'a': replicas 'abc': not a number");
@@ -23,7 +23,7 @@ static void error_prefixes_read_from_the_outside_in(void **state)
 static void error_texts_are_cut_not_overrun(void **state)
 {
     (void)state;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     char text[2 * RF_ERROR_TEXT_SIZE];
     memset(text, 'x', sizeof(text) - 1);
     text[sizeof(text) - 1] = '\0';
@@ -36,8 +36,8 @@ static void error_texts_are_cut_not_overrun(void **state)
 static void error_may_be_null_and_every_code_has_a_text(void **state)
 {
     (void)state;
-    assert_int_equal(rf_error_set(NULL, -ENOMEM, "ring of %d points", 1), -ENOMEM);
-    assert_int_equal(rf_error_prefix(NULL, -ENOMEM, "group"), -ENOMEM);
+    assert_int_equal(rf_error_set(nullptr, -ENOMEM, "ring of %d points", 1), -ENOMEM);
+    assert_int_equal(rf_error_prefix(nullptr, -ENOMEM, "group"), -ENOMEM);
     for (int code = RF_EMALFORMED; code >= RF_EUNSUPPORTED; code--) {
         assert_string_not_equal(rf_strerror(code), "unknown error");
     }
@@ -52,5 +52,5 @@ int main(void)
         cmocka_unit_test(error_texts_are_cut_not_overrun),
         cmocka_unit_test(error_may_be_null_and_every_code_has_a_text),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

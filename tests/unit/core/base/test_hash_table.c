@@ -28,16 +28,16 @@ static uint64_t hash_of(uint32_t key)
 static struct thing *find(const struct rf_hash_table *table, uint32_t key)
 {
     struct rf_hash_table_link *link = rf_hash_table_find(table, hash_of(key));
-    while (link != NULL && RF_CONTAINER(link, struct thing, link)->key != key) {
+    while (link != nullptr && RF_CONTAINER(link, struct thing, link)->key != key) {
         link = rf_hash_table_next(link);
     }
-    return link == NULL ? NULL : RF_CONTAINER(link, struct thing, link);
+    return link == nullptr ? nullptr : RF_CONTAINER(link, struct thing, link);
 }
 
 static void an_empty_table_finds_nothing(void **state)
 {
     (void)state;
-    struct rf_hash_table table = {0};
+    struct rf_hash_table table = {};
     assert_null(rf_hash_table_find(&table, 0));
     rf_hash_table_shrink(&table);
     assert_true(rf_hash_table_reserve(&table));
@@ -49,7 +49,7 @@ static void an_empty_table_finds_nothing(void **state)
 static void finds_what_is_in_it_through_any_history(void **state)
 {
     (void)state;
-    struct rf_hash_table table = {0};
+    struct rf_hash_table table = {};
     struct rf_random random = {1};
     size_t count = 0;
     for (int step = 0; step < STEPS; step++) {
@@ -57,7 +57,7 @@ static void finds_what_is_in_it_through_any_history(void **state)
         const bool wants_more = rf_random_below(&random, 10) < (step < STEPS / 2 ? 7 : 2);
         const uint32_t key = (uint32_t)rf_random_below(&random, THINGS);
         struct thing *thing = &things[key];
-        assert_ptr_equal(find(&table, key), thing->is_in ? thing : NULL);
+        assert_ptr_equal(find(&table, key), thing->is_in ? thing : nullptr);
         if (wants_more && !thing->is_in) {
             thing->key = key;
             assert_true(rf_hash_table_reserve(&table));
@@ -74,7 +74,7 @@ static void finds_what_is_in_it_through_any_history(void **state)
         assert_true(table.buckets_count <= 16 || table.buckets_count <= 16 * (count + 1));
     }
     for (uint32_t key = 0; key < THINGS; key++) {
-        assert_ptr_equal(find(&table, key), things[key].is_in ? &things[key] : NULL);
+        assert_ptr_equal(find(&table, key), things[key].is_in ? &things[key] : nullptr);
         things[key].is_in = false;
     }
     rf_hash_table_fini(&table);
@@ -83,7 +83,7 @@ static void finds_what_is_in_it_through_any_history(void **state)
 static void a_loop_sees_each_thing_once_and_may_remove_it(void **state)
 {
     (void)state;
-    struct rf_hash_table table = {0};
+    struct rf_hash_table table = {};
     for (uint32_t key = 0; key < THINGS; key++) {
         things[key].key = key;
         assert_true(rf_hash_table_reserve(&table));
@@ -110,5 +110,5 @@ int main(void)
         cmocka_unit_test(finds_what_is_in_it_through_any_history),
         cmocka_unit_test(a_loop_sees_each_thing_once_and_may_remove_it),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

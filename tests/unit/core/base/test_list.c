@@ -16,7 +16,7 @@ struct thing {
 static void expect(const struct rf_list *list, const char *names)
 {
     const char *at = names;
-    const struct rf_list_link *last = NULL;
+    const struct rf_list_link *last = nullptr;
     RF_LIST_EACH(thing, list, struct thing, link) {
         assert_int_equal(thing->name, *at);
         assert_ptr_equal(thing->link.previous, last);
@@ -31,7 +31,7 @@ static void things_are_in_the_order_in_which_they_came(void **state)
 {
     (void)state;
     struct thing things[] = {{.name = 'a'}, {.name = 'b'}, {.name = 'c'}};
-    struct rf_list list = {0};
+    struct rf_list list = {};
     expect(&list, "");
     for (size_t i = 0; i < 3; i++) {
         rf_list_append(&list, &things[i].link);
@@ -43,7 +43,7 @@ static void any_thing_can_be_taken_out_and_come_back(void **state)
 {
     (void)state;
     struct thing things[] = {{.name = 'a'}, {.name = 'b'}, {.name = 'c'}};
-    struct rf_list list = {0};
+    struct rf_list list = {};
     for (size_t i = 0; i < 3; i++) {
         rf_list_append(&list, &things[i].link);
     }
@@ -64,7 +64,7 @@ static void a_thing_is_queued_once_until_it_is_popped(void **state)
 {
     (void)state;
     struct thing things[] = {{.name = 'a'}, {.name = 'b'}};
-    struct rf_list list = {0};
+    struct rf_list list = {};
     for (size_t i = 0; i < 4; i++) {
         rf_list_set(&list, &things[i % 2].link, true);
     }
@@ -83,5 +83,5 @@ int main(void)
         cmocka_unit_test(any_thing_can_be_taken_out_and_come_back),
         cmocka_unit_test(a_thing_is_queued_once_until_it_is_popped),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -40,7 +40,7 @@ static void log_lines_above_the_level_are_not_written(void **state)
 static void a_limit_admits_some_lines_per_period_and_counts_the_others(void **state)
 {
     (void)state;
-    struct rf_log_limit limit = {0};
+    struct rf_log_limit limit = {};
     for (int i = 0; i < 5; i++) {
         assert_int_equal(rf_log_admit(&limit, 5 * RF_S, 2, 10), i < 2);
     }
@@ -58,5 +58,5 @@ int main(void)
         cmocka_unit_test(log_lines_above_the_level_are_not_written),
         cmocka_unit_test(a_limit_admits_some_lines_per_period_and_counts_the_others),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

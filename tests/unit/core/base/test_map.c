@@ -20,7 +20,7 @@ enum { ITEM_SIZE = offsetof(struct item, name) };
 static void the_key_is_the_name_and_the_group(void **state)
 {
     (void)state;
-    struct rf_map map = {0};
+    struct rf_map map = {};
     assert_null(rf_map_find(&map, "a", "bc"));
     struct item *item = rf_map_get(&map, ITEM_SIZE, "a", "bc");
     assert_string_equal(item->name, "a");
@@ -36,7 +36,7 @@ static void the_key_is_the_name_and_the_group(void **state)
 static void keys_with_the_same_hash_are_told_apart(void **state)
 {
     (void)state;
-    struct rf_map map = {0};
+    struct rf_map map = {};
     struct item *item = rf_map_add(&map, ITEM_SIZE, "a", "g");
     const char *const others[][2] = {{"b", "g"}, {"a", "h"}};
     for (size_t i = 0; i < 2; i++) {
@@ -51,25 +51,25 @@ static void keys_with_the_same_hash_are_told_apart(void **state)
 static void items_may_share_a_key(void **state)
 {
     (void)state;
-    struct rf_map map = {0};
-    void *first = rf_map_add(&map, ITEM_SIZE, "a", NULL);
-    void *second = rf_map_add(&map, ITEM_SIZE, "a", NULL);
-    void *found = rf_map_find(&map, "a", NULL);
+    struct rf_map map = {};
+    void *first = rf_map_add(&map, ITEM_SIZE, "a", nullptr);
+    void *second = rf_map_add(&map, ITEM_SIZE, "a", nullptr);
+    void *found = rf_map_find(&map, "a", nullptr);
     assert_ptr_equal(rf_map_find_next(found), found == first ? second : first);
     assert_null(rf_map_find_next(rf_map_find_next(found)));
     rf_map_delete(&map, second);
-    assert_ptr_equal(rf_map_find(&map, "a", NULL), first);
+    assert_ptr_equal(rf_map_find(&map, "a", nullptr), first);
     rf_map_fini(&map);
 }
 
 static void a_loop_sees_each_item_once_and_may_delete_it(void **state)
 {
     (void)state;
-    struct rf_map map = {0};
+    struct rf_map map = {};
     for (unsigned i = 0; i < 1000; i++) {
         char name[16];
         (void)snprintf(name, sizeof(name), "%u", i);
-        ((struct item *)rf_map_add(&map, ITEM_SIZE, name, NULL))->value = i;
+        ((struct item *)rf_map_add(&map, ITEM_SIZE, name, nullptr))->value = i;
     }
     unsigned sum = 0;
     RF_MAP_EACH(item, &map, struct item) {
@@ -80,8 +80,8 @@ static void a_loop_sees_each_item_once_and_may_delete_it(void **state)
     }
     assert_int_equal(sum, 999 * 1000 / 2);
     assert_int_equal(map.table.count, 500);
-    assert_null(rf_map_find(&map, "2", NULL));
-    assert_non_null(rf_map_find(&map, "3", NULL));
+    assert_null(rf_map_find(&map, "2", nullptr));
+    assert_non_null(rf_map_find(&map, "3", nullptr));
     rf_map_fini(&map);
 }
 
@@ -93,5 +93,5 @@ int main(void)
         cmocka_unit_test(items_may_share_a_key),
         cmocka_unit_test(a_loop_sees_each_item_once_and_may_delete_it),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -60,7 +60,7 @@ static void quotes_cannot_be_broken_out_of(void **state)
 {
     (void)state;
     char quoted[RF_QUOTE_SIZE];
-    assert_string_equal(rf_text_quote(NULL, quoted), "(none)");
+    assert_string_equal(rf_text_quote(nullptr, quoted), "(none)");
     assert_string_equal(rf_text_quote("", quoted), "''");
     assert_string_equal(rf_text_quote("web", quoted), "'web'");
     assert_string_equal(rf_text_quote("a'b\\c\n\"", quoted), "'a\\x27b\\x5cc\\x0a\\x22'");
@@ -93,5 +93,5 @@ int main(void)
         cmocka_unit_test(quotes_cannot_be_broken_out_of),
         cmocka_unit_test(quotes_of_any_length_fit_and_end_in_dots_if_cut),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

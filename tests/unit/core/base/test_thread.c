@@ -14,7 +14,7 @@
 
 static void *read_mask(void *context)
 {
-    (void)pthread_sigmask(SIG_SETMASK, NULL, context);
+    (void)pthread_sigmask(SIG_SETMASK, nullptr, context);
     return context;
 }
 
@@ -36,18 +36,18 @@ static void thread_takes_no_signals_and_its_starter_those_that_it_took(void **st
 static void *count_one(void *item)
 {
     ++*(int *)item;
-    return NULL;
+    return nullptr;
 }
 
 static void each_item_is_run_once(void **state)
 {
     (void)state;
-    int items[150] = {0};
+    int items[150] = {};
     rf_thread_each(count_one, items, 150, sizeof(items[0]));
     for (size_t i = 0; i < 150; i++) {
         assert_int_equal(items[i], 1);
     }
-    rf_thread_each(count_one, NULL, 0, sizeof(items[0]));
+    rf_thread_each(count_one, nullptr, 0, sizeof(items[0]));
 }
 
 static void a_child_has_its_own_process_id_even_without_fork_handlers(void **state)
@@ -71,5 +71,5 @@ int main(void)
         cmocka_unit_test(each_item_is_run_once),
         cmocka_unit_test(a_child_has_its_own_process_id_even_without_fork_handlers),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

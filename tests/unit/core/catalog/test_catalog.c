@@ -27,7 +27,7 @@ static int put(const char *group, const char *id, const char *addr, uint32_t rep
                                      .weight = replicas,
                                      .has_weight = true,
                                      .state = state};
-    return rf_member_table_put(table, &member, NULL);
+    return rf_member_table_put(table, &member, nullptr);
 }
 
 static int put_alive(const char *group, const char *id)
@@ -37,8 +37,8 @@ static int put_alive(const char *group, const char *id)
 
 static void assert_nothing_to_commit(void)
 {
-    struct rf_catalog *catalog = NULL;
-    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+    struct rf_catalog *catalog = nullptr;
+    assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
     assert_null(catalog);
 }
 
@@ -50,7 +50,7 @@ static const struct rf_group *group_of(const struct rf_catalog *catalog, const c
 static const char *owner_id(const struct rf_group *group, uint64_t hash)
 {
     const struct rf_member *owner = rf_group_owner(group, hash);
-    return owner == NULL ? "(nobody)" : owner->id;
+    return owner == nullptr ? "(nobody)" : owner->id;
 }
 
 /* "web: a b(left); db: c", each group's members in order. */
@@ -85,8 +85,8 @@ static void the_first_commit_makes_a_catalog_even_if_it_is_empty(void **state)
     assert_null(group_of(catalog, "web"));
     assert_nothing_to_commit();
     rf_catalog_free(catalog);
-    rf_catalog_free(NULL);
-    rf_member_table_free(NULL);
+    rf_catalog_free(nullptr);
+    rf_member_table_free(nullptr);
 }
 
 static void members_come_sorted_in_sorted_groups(void **state)
@@ -300,8 +300,8 @@ static void group_names_cannot_be_picked_for_one_bucket(void **state)
     size_t longest = 0; /* row of used slots: so many a search may visit */
     for (size_t s = 0; s < RF_CATALOG_SHARDS; s++) {
         const struct rf_catalog_shard *shard = catalog->shards[s];
-        for (size_t i = 0, row = 0; shard != NULL && i <= shard->mask; i++) {
-            row = shard->slots[i].group != NULL ? row + 1 : 0;
+        for (size_t i = 0, row = 0; shard != nullptr && i <= shard->mask; i++) {
+            row = shard->slots[i].group != nullptr ? row + 1 : 0;
             longest = row > longest ? row : longest;
         }
     }
@@ -313,7 +313,7 @@ static void bad_members_are_refused_and_nobody_else_is(void **state)
 {
     (void)state;
     char text[200];
-    struct rf_error err = {0};
+    struct rf_error err = {};
     assert_int_equal(put_alive("web", "a"), 1);
     assert_int_equal(put("web", "", "h:1", 1, RF_MEMBER_ALIVE), -EINVAL);
     assert_int_equal(put("we\nb", "b", "h:1", 1, RF_MEMBER_ALIVE), -EINVAL);
@@ -343,5 +343,5 @@ int main(void)
         MEMBER_TABLE_TEST(group_names_cannot_be_picked_for_one_bucket),
         MEMBER_TABLE_TEST(bad_members_are_refused_and_nobody_else_is),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

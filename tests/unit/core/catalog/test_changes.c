@@ -57,7 +57,7 @@ static void bring_up_to_date(struct view *view, const struct rf_group *group)
         }
     }
     struct rf_tree_cursor cursor = rf_group_members(group, rf_slice("", 0), view->version);
-    for (const struct rf_member *member; (member = rf_group_next(&cursor)) != NULL;) {
+    for (const struct rf_member *member; (member = rf_group_next(&cursor)) != nullptr;) {
         int number = number_of(member->id);
         view->is_known[number] = true;
         view->replicas[number] = member->weight;
@@ -83,7 +83,7 @@ static void change_something(struct rf_member_table *changed, struct rf_random *
         .has_weight = true,
         .state = (enum rf_member_state)rf_random_below(random, 4),
     };
-    assert_true(rf_member_table_put(changed, &member, NULL) >= 0);
+    assert_true(rf_member_table_put(changed, &member, nullptr) >= 0);
 }
 
 /* Returns how many views were old enough to be brought up to date. */
@@ -115,11 +115,11 @@ static void what_has_changed_brings_any_earlier_view_up_to_date(void **state)
         for (uint64_t n = 1 + rf_random_below(&random, 4); n > 0; n--) {
             change_something(table, &random);
         }
-        struct rf_catalog *catalog = NULL;
-        assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+        struct rf_catalog *catalog = nullptr;
+        assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
         const struct rf_group *group =
-            catalog == NULL ? NULL : rf_catalog_group(catalog, "web", strlen("web"));
-        if (group != NULL) {
+            catalog == nullptr ? nullptr : rf_catalog_group(catalog, "web", strlen("web"));
+        if (group != nullptr) {
             rf_catalog_check(catalog);
             usable += check_views(views, &count, group);
             count++;
@@ -138,7 +138,7 @@ static void put(const char *id)
                                      .weight = 1,
                                      .has_weight = true,
                                      .state = RF_MEMBER_ALIVE};
-    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &member, nullptr), 1);
 }
 
 static void a_group_remembers_so_many_tombstones_and_no_more(void **state)
@@ -202,5 +202,5 @@ int main(void)
         MEMBER_TABLE_TEST(more_removals_at_once_than_fit_leave_nothing_to_go_on_from),
         MEMBER_TABLE_TEST(a_group_that_came_back_has_no_past),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

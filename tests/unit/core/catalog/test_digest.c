@@ -103,5 +103,5 @@ int main(void)
         cmocka_unit_test(every_field_counts_and_none_runs_into_the_next),
         cmocka_unit_test(the_longest_names_are_digested),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -80,7 +80,7 @@ static void model_put(struct model *model, struct rf_member_table *table, struct
                           next.replicas == member->replicas && next.state == member->state &&
                           strcmp(next.addr, member->addr) == 0;
     const struct rf_member wanted = member_of(&next);
-    assert_int_equal(rf_member_table_put(table, &wanted, NULL), !is_equal);
+    assert_int_equal(rf_member_table_put(table, &wanted, nullptr), !is_equal);
     if (!is_equal) {
         touch(model, next.group);
     }
@@ -173,12 +173,12 @@ static void check_group(const struct model *model, int group_index, const struct
 static struct rf_catalog *model_commit(struct model *model, struct rf_member_table *table,
                                        enum rf_placement placement, struct rf_random *random)
 {
-    struct rf_catalog *catalog = NULL;
+    struct rf_catalog *catalog = nullptr;
     size_t groups_count = 0;
-    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
     if (!model->is_changed) {
         assert_null(catalog);
-        return NULL;
+        return nullptr;
     }
     assert_non_null(catalog);
     assert_int_equal(catalog->version, ++model->version);
@@ -186,11 +186,11 @@ static struct rf_catalog *model_commit(struct model *model, struct rf_member_tab
     for (int i = 0; i < GROUPS_COUNT; i++) {
         const struct rf_group *group =
             rf_catalog_group(catalog, group_names[i], strlen(group_names[i]));
-        groups_count += group != NULL;
+        groups_count += group != nullptr;
         check_group(model, i, group, placement, random);
         if (!model->is_touched[i]) {
             assert_ptr_equal(group, model->groups[i]);
-        } else if (group != NULL) {
+        } else if (group != nullptr) {
             assert_int_equal(group->version, model->version);
         }
         model->groups[i] = group;
@@ -205,13 +205,13 @@ static void run_model(enum rf_placement placement, uint64_t seed)
 {
     struct rf_random random = {seed};
     struct model model = {.is_changed = true};
-    struct held held[HELD_COUNT] = {{0}};
-    struct rf_member_table *table = NULL;
+    struct held held[HELD_COUNT] = {{}};
+    struct rf_member_table *table = nullptr;
     print_message("seed %llu\n", (unsigned long long)seed);
     for (int i = 0; i < IDS_COUNT; i++) {
         (void)snprintf(model.members[i].id, sizeof(model.members[i].id), "m%02d", i);
     }
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(placement), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(placement), &table, nullptr), 0);
     for (int step = 0; step < 8000; step++) {
         const uint64_t what = rf_random_below(&random, 100);
         if (what < 40) {
@@ -223,8 +223,8 @@ static void run_model(enum rf_placement placement, uint64_t seed)
         } else {
             struct rf_catalog *catalog = model_commit(&model, table, placement, &random);
             struct held *slot = &held[rf_random_below(&random, HELD_COUNT)];
-            if (catalog != NULL) { /* an older one ends, others stay as they were */
-                if (slot->catalog != NULL) {
+            if (catalog != nullptr) { /* an older one ends, others stay as they were */
+                if (slot->catalog != nullptr) {
                     rf_catalog_check(slot->catalog);
                     assert_int_equal(slot->catalog->version, slot->version);
                     assert_int_equal(slot->catalog->digest, slot->digest);
@@ -265,7 +265,7 @@ static void put_number(struct rf_member_table *table, uint32_t number, const cha
                                      .has_weight = true,
                                      .state = RF_MEMBER_ALIVE};
     (void)snprintf(id, sizeof(id), "%u", number);
-    assert_true(rf_member_table_put(table, &member, NULL) >= 0);
+    assert_true(rf_member_table_put(table, &member, nullptr) >= 0);
 }
 
 /* The same 200 members by another way: other order, detours, commits between. */
@@ -273,9 +273,9 @@ static struct rf_catalog *arrive(struct rf_random *random)
 {
     enum { COUNT = 200 };
     uint32_t order[COUNT];
-    struct rf_member_table *table = NULL;
-    struct rf_catalog *catalog = NULL;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
+    struct rf_member_table *table = nullptr;
+    struct rf_catalog *catalog = nullptr;
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
     for (uint32_t i = 0; i < COUNT; i++) {
         const uint32_t j = (uint32_t)rf_random_below(random, i + 1);
         order[i] = order[j];
@@ -287,7 +287,7 @@ static struct rf_catalog *arrive(struct rf_random *random)
         put_number(table, extra, "10.9.9.9:1");
         put_number(table, order[i], i % 3 == 0 ? "10.0.0.7:7" : "10.0.0.1:80");
         if (rf_random_below(random, 4) == 0) {
-            assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+            assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
             rf_catalog_free(catalog);
         }
         (void)snprintf(id, sizeof(id), "%u", extra);
@@ -296,7 +296,7 @@ static struct rf_catalog *arrive(struct rf_random *random)
     for (uint32_t i = 0; i < COUNT; i++) {
         put_number(table, i, "10.0.0.1:80");
     }
-    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
     assert_non_null(catalog);
     rf_catalog_check(catalog);
     rf_member_table_free(table);
@@ -319,7 +319,7 @@ static void any_order_of_arrival_gives_equal_digests_and_answers(void **state)
                 const uint64_t hash = rf_random_next(&random);
                 const struct rf_member *a = rf_group_owner(rf_catalog_group_at(first, i), hash);
                 const struct rf_member *b = rf_group_owner(rf_catalog_group_at(other, i), hash);
-                assert_true(a != NULL && b != NULL && strcmp(a->id, b->id) == 0);
+                assert_true(a != nullptr && b != nullptr && strcmp(a->id, b->id) == 0);
             }
         }
         rf_catalog_free(other);
@@ -352,14 +352,14 @@ static void put_many(struct rf_member_table *table, const char *group, uint32_t 
     for (uint32_t i = first; i < first + count; i++) {
         char id[16];
         (void)snprintf(id, sizeof(id), "%u", i);
-        assert_int_equal(put(table, group, id, replicas, state, NULL), 1);
+        assert_int_equal(put(table, group, id, replicas, state, nullptr), 1);
     }
 }
 
 static struct rf_member_table *make_member_table(void)
 {
-    struct rf_member_table *table = NULL;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
+    struct rf_member_table *table = nullptr;
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
     return table;
 }
 
@@ -367,22 +367,22 @@ static void a_full_ring_refuses_one_member_more_and_stays_as_it_was(void **state
 {
     (void)state;
     struct rf_member_table *table = make_member_table();
-    struct rf_catalog *catalog = NULL;
-    struct rf_error err = {0};
+    struct rf_catalog *catalog = nullptr;
+    struct rf_error err = {};
     put_many(table, "web", 0, RF_RING_SLOTS_MAX, 1, RF_MEMBER_ALIVE);
     assert_int_equal(put(table, "web", "more", 1, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
     assert_string_equal(
         err.text, "member 'more': group 'web' has reached the limit of 65535 members in its ring");
-    assert_int_equal(put(table, "web", "more", 1, RF_MEMBER_LEFT, NULL), 1);
-    assert_int_equal(put(table, "web", "more", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
-    assert_int_equal(put(table, "web", "7", 2, RF_MEMBER_ALIVE, NULL), 1); /* one of them may */
-    assert_int_equal(put(table, "db", "another", 1, RF_MEMBER_ALIVE, NULL), 1);
-    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+    assert_int_equal(put(table, "web", "more", 1, RF_MEMBER_LEFT, nullptr), 1);
+    assert_int_equal(put(table, "web", "more", 1, RF_MEMBER_ALIVE, nullptr), RF_ELIMIT);
+    assert_int_equal(put(table, "web", "7", 2, RF_MEMBER_ALIVE, nullptr), 1); /* one of them may */
+    assert_int_equal(put(table, "db", "another", 1, RF_MEMBER_ALIVE, nullptr), 1);
+    assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
     assert_int_equal(catalog->in_ring_count, RF_RING_SLOTS_MAX + 1);
     rf_catalog_free(catalog);
     /* A slot that gets free is used again in the same commit. */
-    assert_int_equal(put(table, "web", "9", 1, RF_MEMBER_FAILED, NULL), 1);
-    assert_int_equal(put(table, "web", "more", 1, RF_MEMBER_ALIVE, NULL), 1);
+    assert_int_equal(put(table, "web", "9", 1, RF_MEMBER_FAILED, nullptr), 1);
+    assert_int_equal(put(table, "web", "more", 1, RF_MEMBER_ALIVE, nullptr), 1);
     assert_int_equal(rf_member_table_commit(table, &catalog, &err), 0);
     rf_catalog_check(catalog);
     rf_catalog_free(catalog);
@@ -392,19 +392,20 @@ static void a_full_ring_refuses_one_member_more_and_stays_as_it_was(void **state
 static void an_excessive_weight_is_refused_where_the_points_end(void **state)
 {
     (void)state;
-    struct rf_member_table *table = NULL;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32), &table, NULL), 0);
-    struct rf_error err = {0};
+    struct rf_member_table *table = nullptr;
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32), &table, nullptr),
+                     0);
+    struct rf_error err = {};
     put_many(table, "web", 0, 1024, RF_REPLICAS_MAX, RF_MEMBER_ALIVE); /* no commit: 700 MB */
     assert_int_equal(put(table, "web", "x", 1025, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
     assert_string_equal(err.text, "member 'x': with its weight and placement group 'web' would "
                                   "have 67108865 points, allowed 67108864");
-    assert_int_equal(put(table, "web", "x", 1023, RF_MEMBER_ALIVE, NULL), 1);
-    assert_int_equal(put(table, "web", "x", 1025, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
-    assert_int_equal(put(table, "web", "x", 1024, RF_MEMBER_ALIVE, NULL), 1);
-    assert_int_equal(put(table, "web", "y", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
-    assert_int_equal(put(table, "web", "y", 1, RF_MEMBER_LEFT, NULL), 1);
-    assert_int_equal(put(table, "db", "y", 1, RF_MEMBER_ALIVE, NULL), 1);
+    assert_int_equal(put(table, "web", "x", 1023, RF_MEMBER_ALIVE, nullptr), 1);
+    assert_int_equal(put(table, "web", "x", 1025, RF_MEMBER_ALIVE, nullptr), RF_ELIMIT);
+    assert_int_equal(put(table, "web", "x", 1024, RF_MEMBER_ALIVE, nullptr), 1);
+    assert_int_equal(put(table, "web", "y", 1, RF_MEMBER_ALIVE, nullptr), RF_ELIMIT);
+    assert_int_equal(put(table, "web", "y", 1, RF_MEMBER_LEFT, nullptr), 1);
+    assert_int_equal(put(table, "db", "y", 1, RF_MEMBER_ALIVE, nullptr), 1);
     rf_member_table_free(table);
 }
 
@@ -414,17 +415,17 @@ static void a_v2_group_is_limited_by_its_layers_and_not_by_the_budget(void **sta
     struct rf_member_table *table = make_member_table();
     rf_member_table_cache_rings(table,
                                 &(struct rf_ring_cache_config){.size_max = 1, .wake_fd = -1});
-    struct rf_error err = {0};
+    struct rf_error err = {};
     put_many(table, "web", 0, 1515, 65534, RF_MEMBER_ALIVE); /* 66 layers each */
     assert_int_equal(put(table, "web", "x", 10001, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
     assert_non_null(strstr(err.text, "'x': group 'web' would have 100001 layers, allowed 100000"));
-    assert_int_equal(put(table, "web", "x", 10000, RF_MEMBER_ALIVE, NULL), 1);
+    assert_int_equal(put(table, "web", "x", 10000, RF_MEMBER_ALIVE, nullptr), 1);
     /* Other sources are not refused. The heaviest member is left out, despite its small id. */
     const struct rf_member heaviest = {
         .id = "!", .group = "web", .addr = "h:1", .weight = 65535, .has_weight = true};
-    assert_int_equal(rf_member_table_put(table, &heaviest, NULL), 1);
-    struct rf_catalog *catalog = NULL;
-    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+    assert_int_equal(rf_member_table_put(table, &heaviest, nullptr), 1);
+    struct rf_catalog *catalog = nullptr;
+    assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
     const struct rf_group *group = rf_catalog_group(catalog, "web", 3);
     assert_int_equal(rf_ring_members_count(group->ring), 1516);
     assert_null(rf_group_member(group, rf_slice_text("!")));
@@ -436,15 +437,16 @@ static void the_member_after_the_last_is_refused(void **state)
 {
     (void)state;
     struct rf_member_table *table = make_member_table();
-    struct rf_error err = {0};
+    struct rf_error err = {};
     put_many(table, "web", 0, RF_MEMBERS_MAX, 1, RF_MEMBER_LEFT);
     assert_int_equal(put(table, "web", "x", 1, RF_MEMBER_LEFT, &err), RF_ELIMIT);
     assert_string_equal(err.text, "member 'x': the limit of 2097152 members is reached");
-    assert_int_equal(put(table, "web", "0", 1, RF_MEMBER_ALIVE, NULL), 1); /* known: may change */
-    assert_int_equal(put(table, "db", "0", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
+    assert_int_equal(put(table, "web", "0", 1, RF_MEMBER_ALIVE, nullptr),
+                     1); /* known: may change */
+    assert_int_equal(put(table, "db", "0", 1, RF_MEMBER_ALIVE, nullptr), RF_ELIMIT);
     assert_int_equal(rf_member_table_members_count(table), RF_MEMBERS_MAX);
     assert_int_equal(rf_member_table_remove(table, "web", "1"), 1);
-    assert_int_equal(put(table, "web", "x", 1, RF_MEMBER_LEFT, NULL), 1);
+    assert_int_equal(put(table, "web", "x", 1, RF_MEMBER_LEFT, nullptr), 1);
     rf_member_table_free(table);
 }
 
@@ -452,8 +454,8 @@ static void the_group_after_the_last_is_refused(void **state)
 {
     (void)state;
     struct rf_member_table *table = make_member_table();
-    struct rf_catalog *catalog = NULL;
-    struct rf_error err = {0};
+    struct rf_catalog *catalog = nullptr;
+    struct rf_error err = {};
     for (uint32_t i = 0; i < RF_GROUPS_MAX; i++) {
         char name[16];
         (void)snprintf(name, sizeof(name), "g%u", i);
@@ -461,20 +463,20 @@ static void the_group_after_the_last_is_refused(void **state)
     }
     assert_int_equal(put(table, "more", "x", 1, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
     assert_string_equal(err.text, "member 'x': group 'more': the limit of 65536 groups is reached");
-    assert_int_equal(put(table, "g7", "x", 1, RF_MEMBER_ALIVE, NULL), 1);
-    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+    assert_int_equal(put(table, "g7", "x", 1, RF_MEMBER_ALIVE, nullptr), 1);
+    assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
     assert_int_equal(catalog->groups_count, RF_GROUPS_MAX);
     rf_catalog_check(catalog);
     rf_catalog_free(catalog);
     assert_int_equal(rf_member_table_remove(table, "g9", "9"), 1);
-    assert_int_equal(put(table, "more", "9", 1, RF_MEMBER_ALIVE, NULL), 1);
-    assert_int_equal(put(table, "still", "x", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
+    assert_int_equal(put(table, "more", "9", 1, RF_MEMBER_ALIVE, nullptr), 1);
+    assert_int_equal(put(table, "still", "x", 1, RF_MEMBER_ALIVE, nullptr), RF_ELIMIT);
     for (uint32_t i = 0; i < RF_GROUPS_MAX; i += 2) { /* many groups end at once */
         char name[16];
         (void)snprintf(name, sizeof(name), "g%u", i);
         assert_int_equal(rf_member_table_remove(table, name, name + 1), 1);
     }
-    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
     assert_int_equal(catalog->groups_count, RF_GROUPS_MAX / 2);
     rf_catalog_check(catalog);
     rf_catalog_free(catalog);
@@ -492,5 +494,5 @@ int main(void)
         cmocka_unit_test(the_member_after_the_last_is_refused),
         cmocka_unit_test(the_group_after_the_last_is_refused),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -33,11 +33,11 @@ static void put_again(struct rf_member_table *table, const char *group, uint32_t
                                      .has_weight = true,
                                      .state = RF_MEMBER_ALIVE};
     const size_t count = rf_member_table_members_count(table);
-    int code = rf_member_table_put(table, &member, NULL);
+    int code = rf_member_table_put(table, &member, nullptr);
     check_code(code);
     if (code < 0) {
         assert_int_equal(rf_member_table_members_count(table), count);
-        code = rf_member_table_put(table, &member, NULL);
+        code = rf_member_table_put(table, &member, nullptr);
     }
     assert_int_equal(code, 1);
 }
@@ -45,21 +45,21 @@ static void put_again(struct rf_member_table *table, const char *group, uint32_t
 /* *versions_count counts those of them that were made without what there was no memory for. */
 static struct rf_catalog *commit_again(struct rf_member_table *table, uint64_t *versions_count)
 {
-    struct rf_catalog *catalog = NULL;
-    struct rf_error err = {0};
+    struct rf_catalog *catalog = nullptr;
+    struct rf_error err = {};
     int code = rf_member_table_commit(table, &catalog, &err);
     check_code(code);
     if (code != 0) {
-        assert_true((catalog == NULL) == (code < 0));
+        assert_true((catalog == nullptr) == (code < 0));
         assert_int_equal(err.code, -ENOMEM);
         assert_true(strlen(err.text) > 0);
-        if (catalog != NULL) {
+        if (catalog != nullptr) {
             rf_catalog_check(catalog);
             rf_catalog_free(catalog);
-            catalog = NULL;
+            catalog = nullptr;
             (*versions_count)++;
         }
-        code = rf_member_table_commit(table, &catalog, NULL);
+        code = rf_member_table_commit(table, &catalog, nullptr);
     }
     (*versions_count)++;
     assert_int_equal(code, 0);
@@ -71,12 +71,13 @@ static struct rf_catalog *commit_again(struct rf_member_table *table, uint64_t *
 /* Grows every table, and has every kind of change in a commit. Returns the last digest. */
 static uint64_t run_scenario(void)
 {
-    struct rf_member_table *table = NULL;
-    int code = rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL);
+    struct rf_member_table *table = nullptr;
+    int code = rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr);
     check_code(code);
     if (code < 0) {
         assert_null(table);
-        assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
+        assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr),
+                         0);
     }
     for (uint32_t i = 0; i < 150; i++) {
         char group[16];
@@ -127,7 +128,7 @@ static void put_alive(struct rf_member_table *table, const char *group, const ch
                                      .weight = 10,
                                      .has_weight = true,
                                      .state = RF_MEMBER_ALIVE};
-    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &member, nullptr), 1);
 }
 
 static const struct rf_group *group_in(const struct rf_catalog *catalog, const char *name)
@@ -138,14 +139,14 @@ static const struct rf_group *group_in(const struct rf_catalog *catalog, const c
 static void a_group_without_memory_does_not_keep_others_from_changing(void **state)
 {
     (void)state;
-    struct rf_member_table *table = NULL;
-    struct rf_catalog *catalogs[4] = {NULL};
-    struct rf_error err = {0};
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
+    struct rf_member_table *table = nullptr;
+    struct rf_catalog *catalogs[4] = {nullptr};
+    struct rf_error err = {};
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
     put_alive(table, "a", "a-1", "h:1");
     put_alive(table, "b", "b-1", "h:1");
     put_alive(table, "c", "c-1", "h:1");
-    assert_int_equal(rf_member_table_commit(table, &catalogs[0], NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &catalogs[0], nullptr), 0);
 
     put_alive(table, "a", "a-2", "h:2");
     assert_int_equal(rf_member_table_remove(table, "b", "b-1"), 1);
@@ -164,7 +165,7 @@ static void a_group_without_memory_does_not_keep_others_from_changing(void **sta
     assert_non_null(group_in(catalogs[1], "a-new"));
     assert_int_equal(catalogs[1]->members_count, 3);
 
-    assert_int_equal(rf_member_table_commit(table, &catalogs[2], NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &catalogs[2], nullptr), 0);
     rf_catalog_check(catalogs[2]);
     assert_int_equal(group_in(catalogs[2], "a")->version, 3);
     assert_int_equal(group_in(catalogs[2], "a")->in_ring_count, 3);
@@ -178,17 +179,17 @@ static void a_group_without_memory_does_not_keep_others_from_changing(void **sta
     /* Alone it is an error, and a group that never was in a catalog may go before it is. */
     put_alive(table, "0", "z", "h:3");
     failing_alloc_in = 1;
-    assert_int_equal(rf_member_table_commit(table, &catalogs[3], NULL), -ENOMEM);
+    assert_int_equal(rf_member_table_commit(table, &catalogs[3], nullptr), -ENOMEM);
     put_alive(table, "c", "c-2", "h:3");
     failing_alloc_in = 1;
-    assert_int_equal(rf_member_table_commit(table, &catalogs[3], NULL), 1);
+    assert_int_equal(rf_member_table_commit(table, &catalogs[3], nullptr), 1);
     failing_alloc_in = 0;
     rf_catalog_check(catalogs[3]);
     assert_null(group_in(catalogs[3], "0"));
     assert_int_equal(rf_member_table_remove(table, "0", "z"), 1);
-    struct rf_catalog *none = NULL;
-    assert_int_equal(rf_member_table_commit(table, &none, NULL), 0);
-    if (none != NULL) {
+    struct rf_catalog *none = nullptr;
+    assert_int_equal(rf_member_table_commit(table, &none, nullptr), 0);
+    if (none != nullptr) {
         rf_catalog_check(none);
         assert_true(none->digest == catalogs[3]->digest);
     }
@@ -202,12 +203,12 @@ static void a_group_without_memory_does_not_keep_others_from_changing(void **sta
 static void a_reader_without_memory_is_not_registered(void **state)
 {
     (void)state;
-    struct rf_member_table *table = NULL;
-    struct rf_catalog *catalog = NULL;
+    struct rf_member_table *table = nullptr;
+    struct rf_catalog *catalog = nullptr;
     struct rf_publisher publisher;
-    struct rf_reader reader = {0};
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
-    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+    struct rf_reader reader = {};
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
+    assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
     rf_publisher_init(&publisher, &catalog->published);
     failing_alloc_in = 1;
     assert_int_equal(rf_reader_init(&reader, &publisher), -ENOMEM);
@@ -226,9 +227,9 @@ static void a_queue_without_memory_is_not_made(void **state)
 {
     (void)state;
     for (size_t i = 1; i <= 2; i++) {
-        struct rf_queue *queue = NULL;
+        struct rf_queue *queue = nullptr;
         failing_alloc_in = i;
-        assert_int_equal(rf_queue_new(8, &queue, NULL), -ENOMEM);
+        assert_int_equal(rf_queue_new(8, &queue, nullptr), -ENOMEM);
         assert_null(queue);
     }
     failing_alloc_in = 0;
@@ -238,7 +239,7 @@ static void a_queue_without_memory_is_not_made(void **state)
 static bool shows(const struct rf_catalog *catalog, const char *name, size_t count)
 {
     const struct rf_group *group = rf_catalog_group(catalog, name, strlen(name));
-    if (group == NULL) {
+    if (group == nullptr) {
         assert_true(rf_freshness_may_lack(&catalog->freshness, rf_slice_text(name)));
         return false;
     }
@@ -256,16 +257,17 @@ static void a_postponed_group_is_neither_current_nor_denied(void **state)
     bool has_failed = true;
     for (size_t count = 1; has_failed; count++) {
         failing_alloc_in = 0;
-        struct rf_member_table *table = NULL;
+        struct rf_member_table *table = nullptr;
         uint64_t versions_count = 0;
-        assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
+        assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr),
+                         0);
         put_again(table, "old", 1, 10, "h:1");
         rf_catalog_free(commit_again(table, &versions_count));
         put_again(table, "old", 2, 10, "h:1");
         put_again(table, "new", 1, 10, "h:1");
-        struct rf_catalog *catalog = NULL;
+        struct rf_catalog *catalog = nullptr;
         failing_alloc_in = count;
-        check_code(rf_member_table_commit(table, &catalog, NULL));
+        check_code(rf_member_table_commit(table, &catalog, nullptr));
         has_failed = failing_alloc_in == 0;
         failing_alloc_in = 0;
         rf_catalog_free(catalog);
@@ -300,5 +302,5 @@ int main(void)
         cmocka_unit_test(a_reader_without_memory_is_not_registered),
         cmocka_unit_test(a_queue_without_memory_is_not_made),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

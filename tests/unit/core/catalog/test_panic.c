@@ -37,18 +37,19 @@ static bool commit(struct rf_member_table *table, const char *word, char ring[ME
             .weight = word[i] == 'd' ? 0 : 10,
             .has_weight = true,
             .state = word[i] == 'd' ? RF_MEMBER_DRAINING : RF_MEMBER_ALIVE,
-            .is_unhealthy = failure != NULL,
-            .failure = failure != NULL ? (enum rf_failure)(failure - failures) : RF_FAILURE_ERROR,
+            .is_unhealthy = failure != nullptr,
+            .failure =
+                failure != nullptr ? (enum rf_failure)(failure - failures) : RF_FAILURE_ERROR,
         };
         /* As the reconciler does. */
         const struct rf_member *before = rf_member_table_find(table, "web", member.id);
-        member.in_panic = member.is_unhealthy && before != NULL && before->in_panic;
-        assert_true(rf_member_table_put(table, &member, NULL) >= 0);
+        member.in_panic = member.is_unhealthy && before != nullptr && before->in_panic;
+        assert_true(rf_member_table_put(table, &member, nullptr) >= 0);
     }
     (void)rf_member_table_sweep(table);
-    struct rf_catalog *catalog = NULL;
-    assert_true(rf_member_table_update_panic(table, NULL, NULL));
-    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+    struct rf_catalog *catalog = nullptr;
+    assert_true(rf_member_table_update_panic(table, nullptr, nullptr));
+    assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
     assert_non_null(catalog);
     const struct rf_group *group = rf_catalog_group_at(catalog, 0);
     size_t i = 0;
@@ -68,14 +69,14 @@ static void the_ring_depends_on_the_members_and_the_threshold_but_not_on_the_pas
     char ring[MEMBERS_MAX + 1];
     for (size_t first = 0; first < CASES_COUNT; first++) {
         for (size_t second = 0; second < CASES_COUNT; second++) {
-            struct rf_member_table *table = NULL;
-            assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL),
-                             0);
+            struct rf_member_table *table = nullptr;
+            assert_int_equal(
+                rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
             for (size_t step = 0; step < (first == second ? 1U : 2U); step++) {
                 const size_t i = step == 0 ? first : second;
                 (void)rf_member_table_set_panic_threshold(table, cases[i].threshold);
                 assert_int_equal(commit(table, cases[i].ring, ring),
-                                 strpbrk(cases[i].ring, "ET") != NULL);
+                                 strpbrk(cases[i].ring, "ET") != nullptr);
                 assert_string_equal(ring, cases[i].ring);
             }
             rf_member_table_free(table);
@@ -87,8 +88,8 @@ static void a_new_threshold_applies_to_groups_that_do_not_change(void **state)
 {
     (void)state;
     char ring[MEMBERS_MAX + 1];
-    struct rf_member_table *table = NULL;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
+    struct rf_member_table *table = nullptr;
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
     assert_false(commit(table, "htt", ring));
     assert_true(rf_member_table_set_panic_threshold(table, 50));
     assert_true(commit(table, "htt", ring));
@@ -105,5 +106,5 @@ int main(void)
         cmocka_unit_test(the_ring_depends_on_the_members_and_the_threshold_but_not_on_the_past),
         cmocka_unit_test(a_new_threshold_applies_to_groups_that_do_not_change),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -41,11 +41,11 @@ static struct rf_error err;
 static int start(void **state)
 {
     (void)state;
-    catalog = NULL;
-    cursor = (struct rf_watch_cursor){0};
+    catalog = nullptr;
+    cursor = (struct rf_watch_cursor){};
     memset(oracle, 0, sizeof(oracle));
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
-    assert_int_equal(rf_replica_new("web", &replica, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
+    assert_int_equal(rf_replica_new("web", &replica, nullptr), 0);
     rf_replica_connected(replica, "r");
     return rf_replica_reader_new(replica, &reader);
 }
@@ -74,9 +74,9 @@ static int put(const char *id, const char *placement, uint32_t weight)
 
 static const struct rf_group *commit(void)
 {
-    struct rf_catalog *next = NULL;
-    assert_int_equal(rf_member_table_commit(table, &next, NULL), 0);
-    if (next != NULL) {
+    struct rf_catalog *next = nullptr;
+    assert_int_equal(rf_member_table_commit(table, &next, nullptr), 0);
+    if (next != nullptr) {
         rf_catalog_free(catalog);
         catalog = next;
     }
@@ -90,7 +90,7 @@ static struct rf_wire_watch_reply next_page(const struct rf_group *group)
     struct rf_wire_watch_reply page;
     const size_t size = rf_watch_page_encode(&cursor, group, catalog, 1, 1, frame, sizeof(frame));
     assert_int_equal(rf_wire_watch_reply_decode(frame + RF_WIRE_HEADER_SIZE,
-                                                size - RF_WIRE_HEADER_SIZE, &page, NULL),
+                                                size - RF_WIRE_HEADER_SIZE, &page, nullptr),
                      0);
     return page;
 }
@@ -99,10 +99,11 @@ static void assert_copy_agrees(const struct rf_group *group)
 {
     if (rf_watch_is_behind(&cursor, group)) {
         const struct rf_wire_watch_reply page = next_page(group);
-        assert_int_equal(rf_replica_page(replica, &page, 1, NULL), 1); /* the digests are equal */
+        assert_int_equal(rf_replica_page(replica, &page, 1, nullptr),
+                         1); /* the digests are equal */
     }
     struct regfast_member_list *list;
-    assert_int_equal(rf_replica_members(replica, &list, NULL), 0);
+    assert_int_equal(rf_replica_members(replica, &list, nullptr), 0);
     assert_string_equal(list->placement, group->spec_text);
     for (size_t i = 0; i < group->members_count; i++) {
         assert_int_equal(list->members[i]->weight, rf_group_member_at(group, i)->weight);
@@ -134,24 +135,24 @@ static void assert_copy_agrees(const struct rf_group *group)
 /* Over all positions. The tags are read here, without the member table. */
 static void assert_ring_as_built(const struct rf_group *group)
 {
-    struct rf_weighted_member members[IDS] = {0};
+    struct rf_weighted_member members[IDS] = {};
     size_t count = 0;
     for (const struct rf_member *m = oracle; m < oracle + IDS; m++) {
-        if (m->id != NULL && m->state == RF_MEMBER_ALIVE) {
+        if (m->id != nullptr && m->state == RF_MEMBER_ALIVE) {
             const bool uses_tag = m->has_weight || group->spec.placement == RF_PLACEMENT_CRC32;
-            const struct rf_weighted_member by_id = {m->id, NULL, uses_tag ? m->replicas_tag : 1000,
-                                                     NULL, NULL};
+            const struct rf_weighted_member by_id = {
+                m->id, nullptr, uses_tag ? m->replicas_tag : 1000, nullptr, nullptr};
             const struct rf_weighted_member by_hash_key = {
-                m->id, m->hash_key != NULL ? m->hash_key : m->addr, m->has_weight ? m->weight : 1,
-                NULL, NULL};
+                m->id, m->hash_key != nullptr ? m->hash_key : m->addr,
+                m->has_weight ? m->weight : 1, nullptr, nullptr};
             members[count++] = rf_placement_is_by_id(group->spec.placement) ? by_id : by_hash_key;
         }
     }
     struct rf_weighted_ring built;
     struct rf_ring_move *moves;
-    assert_int_equal(rf_weighted_ring_init(group->spec, members, count, &built, NULL), 0);
+    assert_int_equal(rf_weighted_ring_init(group->spec, members, count, &built, nullptr), 0);
     assert_int_equal(rf_ring_points_count(group->ring), rf_ring_points_count(built.ring));
-    assert_int_equal(rf_ring_diff(group->ring, built.ring, &moves, &count, NULL), 0);
+    assert_int_equal(rf_ring_diff(group->ring, built.ring, &moves, &count, nullptr), 0);
     assert_int_equal(count, 0);
     rf_weighted_ring_fini(&built);
 }
@@ -159,9 +160,10 @@ static void assert_ring_as_built(const struct rf_group *group)
 static void assert_digest_as_built(const struct rf_group *group)
 {
     struct rf_member_table *fresh;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &fresh, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &fresh, nullptr), 0);
     for (size_t i = IDS; i-- > 0;) {
-        assert_true(oracle[i].id == NULL || rf_member_table_put(fresh, &oracle[i], NULL) == 1);
+        assert_true(oracle[i].id == nullptr ||
+                    rf_member_table_put(fresh, &oracle[i], nullptr) == 1);
     }
     assert_int_equal(rf_member_table_sums(fresh, "web").digest, group->digest);
     rf_member_table_free(fresh);
@@ -170,16 +172,16 @@ static void assert_digest_as_built(const struct rf_group *group)
 /* Member 0 always has keys. Without a `rule` each member chooses one. */
 static void change(struct rf_random *random, size_t i, const char *spec)
 {
-    static const char *const points[] = {NULL, NULL, "1", "2", "3", "cache:80"};
+    static const char *const points[] = {nullptr, nullptr, "1", "2", "3", "cache:80"};
     static const char *const addrs[] = {"a:1", "a:2", "b:11211", "c:80", "[::1]:80"};
     const uint64_t what = i == 0 ? 3 : rf_random_below(random, 9);
     if (what == 0) {
-        oracle[i].id = NULL;
+        oracle[i].id = nullptr;
         (void)rf_member_table_remove(table, "web", ids[i]);
         return;
     }
     struct rf_member *member = &oracle[i];
-    if (member->id == NULL || rf_random_below(random, 2) == 0) {
+    if (member->id == nullptr || rf_random_below(random, 2) == 0) {
         *member = (struct rf_member){.id = ids[i], .group = "web"};
         member->addr = addrs[rf_random_below(random, 5)];
         member->hash_key = points[rf_random_below(random, 6)];
@@ -190,17 +192,17 @@ static void change(struct rf_random *random, size_t i, const char *spec)
     member->has_weight = replicas > 0 && weight > 0;
     member->weight = member->has_weight ? weight : replicas;
     member->replicas_tag = replicas;
-    member->placement = spec != NULL ? spec : rules[rf_random_below(random, RULES)];
-    assert_true(rf_member_table_put(table, member, NULL) >= 0);
+    member->placement = spec != nullptr ? spec : rules[rf_random_below(random, RULES)];
+    assert_true(rf_member_table_put(table, member, nullptr) >= 0);
 }
 
 static void walk(const char *spec, int steps_count)
 {
-    struct rf_random random = {spec != NULL ? strlen(spec) : 1};
+    struct rf_random random = {spec != nullptr ? strlen(spec) : 1};
     for (int step = 0; step < steps_count; step++) {
         change(&random, step == 0 ? 0 : rf_random_below(&random, IDS), spec);
         const struct rf_group *group = commit();
-        assert_true(spec == NULL || strcmp(spec, group->spec_text) == 0);
+        assert_true(spec == nullptr || strcmp(spec, group->spec_text) == 0);
         assert_ring_as_built(group);
         assert_digest_as_built(group);
         assert_copy_agrees(group);
@@ -214,7 +216,7 @@ static void changes_one_by_one_give_the_ring_built_from_nothing(void **state)
         assert_int_equal(tear_down(state), 0);
         assert_int_equal(start(state), 0);
     }
-    walk(NULL, 3 * STEPS);
+    walk(nullptr, 3 * STEPS);
 }
 
 /* ---- the vote ---- */
@@ -230,7 +232,7 @@ static void assert_vote(const char *winner, size_t spec_conflicts_count)
 static void most_living_members_decide_and_then_the_smaller_name(void **state)
 {
     (void)state;
-    assert_int_equal(put("a", NULL, 0), 1);
+    assert_int_equal(put("a", nullptr, 0), 1);
     assert_vote("v2", 0);
     assert_int_equal(put("b", "ketama", 0), 1);
     assert_vote("ketama", 1);
@@ -244,13 +246,13 @@ static void most_living_members_decide_and_then_the_smaller_name(void **state)
                           .weight = 10,
                           .placement = "ketama",
                           .state = RF_MEMBER_DRAINING};
-    assert_int_equal(rf_member_table_put(table, &b, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &b, nullptr), 1);
     struct rf_member unhealthy = *rf_member_table_find(table, "web", "d");
     unhealthy.is_unhealthy = true;
-    assert_int_equal(rf_member_table_put(table, &unhealthy, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &unhealthy, nullptr), 1);
     assert_vote("ketama", 2);
     b.state = RF_MEMBER_FAILED;
-    assert_int_equal(rf_member_table_put(table, &b, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &b, nullptr), 1);
     assert_vote("v2", 1);
     assert_int_equal(put("a", "v9", 0), -EINVAL);
 }
@@ -263,7 +265,7 @@ static void a_default_weight_follows_the_vote_and_no_other_member(void **state)
         .id = "a", .group = "web", .addr = "a", .weight = 10000, .source = RF_MEMBER_LEASE};
     struct rf_member heavy = member;
     heavy.has_weight = true;
-    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &member, nullptr), 1);
     static const struct {
         const char *placement;
         uint32_t weight;
@@ -271,9 +273,9 @@ static void a_default_weight_follows_the_vote_and_no_other_member(void **state)
     for (size_t i = 0; i < sizeof(votes) / sizeof(votes[0]); i++) {
         heavy.placement = votes[i].placement;
         heavy.id = heavy.addr = "b";
-        assert_int_equal(rf_member_table_put(table, &heavy, NULL), 1);
+        assert_int_equal(rf_member_table_put(table, &heavy, nullptr), 1);
         heavy.id = heavy.addr = "c";
-        assert_int_equal(rf_member_table_put(table, &heavy, NULL), 1);
+        assert_int_equal(rf_member_table_put(table, &heavy, nullptr), 1);
         const struct rf_group *group = commit();
         assert_int_equal(rf_group_member_at(group, 0)->weight, votes[i].weight);
         assert_int_equal(rf_group_member_at(group, 1)->weight, 10000);
@@ -290,7 +292,7 @@ static void members_of_external_sources_have_1000_in_crc32(void **state)
     for (int source = 0; source < RF_MEMBER_SOURCES_COUNT; source++) {
         const uint32_t weight = source < RF_FIRST_EXTERNAL_SOURCE ? 10000 : 1000;
         member.source = (enum rf_member_source)source;
-        assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+        assert_int_equal(rf_member_table_put(table, &member, nullptr), 1);
         assert_int_equal(rf_group_member_at(commit(), 0)->weight, weight);
         assert_int_equal(rf_group_default_weight(commit()), weight);
     }
@@ -307,11 +309,11 @@ static void digest_covers_spec_weight_and_hash_key(void **state)
                                .has_weight = true,
                                .hash_key = "cache1:80",
                                .placement = "nginx"};
-    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &member, nullptr), 1);
     assert_int_equal(commit()->digest,
                      0x25a17699ff0b46f1); /* as in docs/reference/binary-protocol.md */
-    member.placement = NULL;
-    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+    member.placement = nullptr;
+    assert_int_equal(rf_member_table_put(table, &member, nullptr), 1);
     assert_int_equal(commit()->digest, 0x998da40769a92f10);
 }
 
@@ -337,7 +339,7 @@ static void vote_for_a_ring_that_is_too_large_is_refused(void **state)
     for (int i = 0; i < 1100; i++) {
         char id[16];
         (void)snprintf(id, sizeof(id), "%d", i);
-        assert_int_equal(put(id, NULL, 400), 1);
+        assert_int_equal(put(id, nullptr, 400), 1);
     }
     struct rf_member vote = {
         .id = "a", .group = "web", .addr = "a", .weight = 10, .placement = "nginx"};
@@ -376,7 +378,7 @@ static void copy_refuses_an_unknown_spec_and_a_new_one_without_all_members(void 
     assert_string_equal(err.text, "placement 'v9' is unknown to this library: update libregfast");
     rf_replica_connected(replica, "r");
     page.head.placement = rf_slice("v2", 2);
-    assert_int_equal(rf_replica_page(replica, &page, 1, NULL), RF_EMALFORMED);
+    assert_int_equal(rf_replica_page(replica, &page, 1, nullptr), RF_EMALFORMED);
 }
 
 int main(void)
@@ -400,5 +402,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(
             copy_refuses_an_unknown_spec_and_a_new_one_without_all_members, start, tear_down),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

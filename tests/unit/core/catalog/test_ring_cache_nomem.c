@@ -29,7 +29,7 @@ static uint64_t round_work; /* 0: no limit */
 
 static void start_with(enum rf_placement placement, size_t size_max, uint64_t large_points)
 {
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(placement), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(placement), &table, nullptr), 0);
     rf_member_table_cache_rings(table, &(struct rf_ring_cache_config){size_max, large_points, -1});
     now_ns = RF_S;
 }
@@ -45,8 +45,8 @@ static int tear_down(void **state)
     (void)state;
     rf_catalog_free(catalog);
     rf_member_table_free(table);
-    catalog = NULL;
-    table = NULL;
+    catalog = nullptr;
+    table = nullptr;
     round_work = 0;
     return 0;
 }
@@ -55,17 +55,17 @@ static void put(const char *group, const char *id, uint32_t replicas)
 {
     const struct rf_member member = {
         .id = id, .group = group, .addr = "h:1", .weight = replicas, .has_weight = true};
-    assert_true(rf_member_table_put(table, &member, NULL) >= 0);
+    assert_true(rf_member_table_put(table, &member, nullptr) >= 0);
 }
 
 /* Returns the catalog that was replaced, if any. */
 static struct rf_catalog *commit_and_hold(void)
 {
-    struct rf_catalog *next = NULL;
+    struct rf_catalog *next = nullptr;
     struct rf_catalog *old = catalog;
-    (void)!rf_member_table_commit(table, &next, NULL); /* an allocation may fail */
-    if (next == NULL) {
-        return NULL;
+    (void)!rf_member_table_commit(table, &next, nullptr); /* an allocation may fail */
+    if (next == nullptr) {
+        return nullptr;
     }
     rf_catalog_check(next);
     catalog = next;
@@ -84,14 +84,14 @@ static struct rf_ring_progress update(void)
 static void finish(struct rf_ring_job *job)
 {
     rf_ring_job_run(job);
-    (void)!rf_ring_job_end(table, job, now_ns += RF_MS, NULL); /* an allocation may fail */
+    (void)!rf_ring_job_end(table, job, now_ns += RF_MS, nullptr); /* an allocation may fail */
 }
 
 static void settle(void)
 {
     for (int i = 0; update().is_waiting || rf_member_table_has_deferred(table); i++) {
         struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
-        if (job != NULL) {
+        if (job != nullptr) {
             finish(job);
         }
         assert_true(i < 2000);
@@ -105,7 +105,7 @@ static const struct rf_group *group_of(const char *name)
 
 static void look_up(const char *name)
 {
-    if (group_of(name)->ring == NULL) {
+    if (group_of(name)->ring == nullptr) {
         rf_group_request(group_of(name));
         settle();
     }
@@ -153,12 +153,12 @@ static void the_least_recently_used_ring_is_evicted(void **state)
         look_up("b");
         look_up("a");
         look_up("c");
-        assert_true(group_of("a")->ring != NULL && group_of("b")->ring == NULL);
+        assert_true(group_of("a")->ring != nullptr && group_of("b")->ring == nullptr);
         put("c", "2", 30000); /* growth evicts too */
         settle();
-        assert_true(group_of("a")->ring == NULL && group_of("c")->ring != NULL);
+        assert_true(group_of("a")->ring == nullptr && group_of("c")->ring != nullptr);
         assert_uint_in_range(catalog->rings_size, 1, 1 << 20);
-        (void)tear_down(NULL);
+        (void)tear_down(nullptr);
     }
 }
 
@@ -173,10 +173,10 @@ static void a_new_ring_is_not_evicted_before_its_first_use(void **state)
     (void)update();
     rf_group_request(group_of("b"));
     assert_true(update().is_waiting);
-    assert_true(group_of("a")->ring != NULL && group_of("b")->ring == NULL);
+    assert_true(group_of("a")->ring != nullptr && group_of("b")->ring == nullptr);
     rf_group_touch(catalog, group_of("a"), now_ns);
     assert_false(update().is_waiting);
-    assert_true(group_of("a")->ring == NULL && group_of("b")->ring != NULL);
+    assert_true(group_of("a")->ring == nullptr && group_of("b")->ring != nullptr);
 }
 
 static void lookups_use_the_previous_version_while_a_large_ring_is_rebuilt(void **state)
@@ -270,7 +270,7 @@ static void the_oldest_request_for_a_ring_without_a_member_is_not_starved(void *
 static void look_up_small_groups(void)
 {
     for (char name[] = "0"; name[0] < '8'; name[0]++) {
-        if (group_of(name)->ring == NULL) {
+        if (group_of(name)->ring == nullptr) {
             rf_group_request(group_of(name));
         } else {
             rf_group_touch(catalog, group_of(name), now_ns);
@@ -288,7 +288,7 @@ static void small_rings_do_not_keep_the_room_from_a_larger_one(void **state)
         }
         put("larger", "a", 7000);
         settle();
-        for (int round = 0; group_of("larger")->ring == NULL; round++) {
+        for (int round = 0; group_of("larger")->ring == nullptr; round++) {
             assert_true(round < 20);
             look_up_small_groups();
             if (round >= 2) {
@@ -296,12 +296,12 @@ static void small_rings_do_not_keep_the_room_from_a_larger_one(void **state)
             }
             (void)update();
             struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
-            if (job != NULL) {
+            if (job != nullptr) {
                 finish(job);
             }
             rf_catalog_free(commit_and_hold());
         }
-        (void)tear_down(NULL);
+        (void)tear_down(nullptr);
     }
 }
 
@@ -334,7 +334,7 @@ static void an_old_job_does_not_bring_back_members(void **state)
     struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
     const struct rf_member left = {
         .id = "a", .group = "web", .addr = "h:1", .weight = 100, .state = RF_MEMBER_LEFT};
-    assert_int_equal(rf_member_table_put(table, &left, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &left, nullptr), 1);
     (void)update(); /* lookups are told that there is no owner */
     put("web", "b", 100);
     (void)update();
@@ -392,8 +392,8 @@ static void many_rings_are_evicted_in_the_order_of_their_use(void **state)
         look_up(round == 0 ? "large" : "next");
         size_t kept = 0;
         for (size_t i = 0; i < COUNT; i++) {
-            kept += kept == i && group_of(small[i])->ring != NULL;
-            assert_true(i < kept || group_of(small[i])->ring == NULL);
+            kept += kept == i && group_of(small[i])->ring != nullptr;
+            assert_true(i < kept || group_of(small[i])->ring == nullptr);
         }
         assert_uint_in_range(kept, 1, kept_before - 1);
         kept_before = kept;
@@ -429,7 +429,7 @@ static char ids[IDS][4];
 
 static void change(struct rf_random *random, size_t g)
 {
-    static const char *const placements[] = {NULL, "ketama", "haproxy"};
+    static const char *const placements[] = {nullptr, "ketama", "haproxy"};
     const size_t i = rf_random_below(random, IDS);
     const uint64_t what = rf_random_below(random, 12);
     const struct rf_member member = {
@@ -445,8 +445,8 @@ static void change(struct rf_random *random, size_t g)
     };
     if (what == 0) {
         (void)rf_member_table_remove(table, names[g], ids[i]);
-        members[g][i].id = NULL;
-    } else if (rf_member_table_put(table, &member, NULL) >= 0) {
+        members[g][i].id = nullptr;
+    } else if (rf_member_table_put(table, &member, nullptr) >= 0) {
         members[g][i] = member;
     }
 }
@@ -458,13 +458,13 @@ static void assert_ring_as_built(const struct rf_group *group)
     size_t count = 0;
     RF_GROUP_EACH(member, group) {
         listed[count++] = (struct rf_weighted_member){
-            member->id, member->hash_key, rf_member_is_in_ring(member) ? member->weight : 0, NULL,
-            NULL};
+            member->id, member->hash_key, rf_member_is_in_ring(member) ? member->weight : 0,
+            nullptr, nullptr};
     }
     struct rf_weighted_ring built;
     struct rf_ring_move *moves;
-    assert_int_equal(rf_weighted_ring_init(group->spec, listed, count, &built, NULL), 0);
-    assert_int_equal(rf_ring_diff(group->ring, built.ring, &moves, &count, NULL), 0);
+    assert_int_equal(rf_weighted_ring_init(group->spec, listed, count, &built, nullptr), 0);
+    assert_int_equal(rf_ring_diff(group->ring, built.ring, &moves, &count, nullptr), 0);
     assert_int_equal(count, 0);
     rf_weighted_ring_fini(&built);
 }
@@ -472,16 +472,16 @@ static void assert_ring_as_built(const struct rf_group *group)
 /* The digest that a new table gives the same members, but for `excluded`, in reverse order. */
 static uint64_t digest_at_once(size_t g, size_t excluded, size_t size_max)
 {
-    struct rf_member_table *fresh = NULL;
-    struct rf_catalog *made = NULL;
-    assert_int_equal(rf_member_table_new(catalog->default_spec, &fresh, NULL), 0);
+    struct rf_member_table *fresh = nullptr;
+    struct rf_catalog *made = nullptr;
+    assert_int_equal(rf_member_table_new(catalog->default_spec, &fresh, nullptr), 0);
     rf_member_table_cache_rings(fresh, &(struct rf_ring_cache_config){size_max, 1, -1});
     for (size_t i = IDS; i-- > 0;) {
-        assert_true(members[g][i].id == NULL || i == excluded ||
-                    rf_member_table_put(fresh, &members[g][i], NULL) == 1);
+        assert_true(members[g][i].id == nullptr || i == excluded ||
+                    rf_member_table_put(fresh, &members[g][i], nullptr) == 1);
     }
-    assert_true(rf_member_table_update_panic(fresh, NULL, NULL));
-    assert_int_equal(rf_member_table_commit(fresh, &made, NULL), 0);
+    assert_true(rf_member_table_update_panic(fresh, nullptr, nullptr));
+    assert_int_equal(rf_member_table_commit(fresh, &made, nullptr), 0);
     const uint64_t digest = made->groups_count == 0 ? 0 : rf_catalog_group_at(made, 0)->digest;
     rf_catalog_free(made);
     rf_member_table_free(fresh);
@@ -490,10 +490,10 @@ static uint64_t digest_at_once(size_t g, size_t excluded, size_t size_max)
 
 static void check_at_rest(struct rf_random *random, size_t g, size_t size_max)
 {
-    assert_true(rf_member_table_update_panic(table, NULL, NULL));
+    assert_true(rf_member_table_update_panic(table, nullptr, nullptr));
     settle();
     assert_false(rf_member_table_is_lagging(table));
-    if (group_of(names[g]) == NULL || group_of(names[g])->in_ring_count == 0) {
+    if (group_of(names[g]) == nullptr || group_of(names[g])->in_ring_count == 0) {
         return;
     }
     look_up(names[g]);
@@ -501,7 +501,7 @@ static void check_at_rest(struct rf_random *random, size_t g, size_t size_max)
     assert_ring_as_built(group_of(names[g]));
     assert_false(rf_ring_has_overlay(group_of(names[g])->ring));
     const size_t i = rf_random_below(random, IDS);
-    if (members[g][i].id != NULL && members[g][i].state == RF_MEMBER_ALIVE) {
+    if (members[g][i].id != nullptr && members[g][i].state == RF_MEMBER_ALIVE) {
         request_without(names[g], ids[i]);
         settle();
         const struct rf_group *without =
@@ -522,25 +522,25 @@ static void step(struct rf_random *random, struct rf_catalog **held, struct rf_r
     for (int i = 0; round_work != 0 && i < 2; i++) { /* several groups compete for the budget */
         change(random, rf_random_below(random, 3));
     }
-    if (rf_member_table_update_panic(table, NULL, NULL)) {
+    if (rf_member_table_update_panic(table, nullptr, nullptr)) {
         struct rf_catalog **slot = &held[rf_random_below(random, HELD)];
         rf_catalog_free(*slot);
         *slot = commit_and_hold();
         if (rf_random_below(random, 4) != 0) {
             rf_catalog_free(*slot);
-            *slot = NULL;
+            *slot = nullptr;
         }
         (void)update();
     }
-    if (*job != NULL && rf_random_below(random, 3) == 0) {
+    if (*job != nullptr && rf_random_below(random, 3) == 0) {
         finish(*job);
-        *job = NULL;
-    } else if (*job == NULL) {
+        *job = nullptr;
+    } else if (*job == nullptr) {
         *job = rf_ring_job_take(table, now_ns);
     }
     failing_alloc_in = 0;
     const struct rf_group *group = group_of(names[g]);
-    if (group != NULL && rf_group_for_lookups(group)->ring != NULL) {
+    if (group != nullptr && rf_group_for_lookups(group)->ring != nullptr) {
         assert_ring_as_built(rf_group_for_lookups(group));
         rf_group_touch(catalog, group, now_ns);
         if (rf_random_below(random, 4) == 0) {
@@ -548,7 +548,7 @@ static void step(struct rf_random *random, struct rf_catalog **held, struct rf_r
         } else {
             count_lookups(rf_group_for_lookups(group), 8192);
         }
-    } else if (group != NULL) {
+    } else if (group != nullptr) {
         rf_group_request(group);
     }
 }
@@ -556,8 +556,8 @@ static void step(struct rf_random *random, struct rf_catalog **held, struct rf_r
 static void run_history(enum rf_placement placement, size_t size_max, uint64_t large_points)
 {
     struct rf_random random = {size_max + large_points};
-    struct rf_catalog *held[HELD] = {NULL};
-    struct rf_ring_job *job = NULL;
+    struct rf_catalog *held[HELD] = {nullptr};
+    struct rf_ring_job *job = nullptr;
     memset(members, 0, sizeof(members));
     start_with(placement, size_max, large_points);
     settle();
@@ -567,15 +567,15 @@ static void run_history(enum rf_placement placement, size_t size_max, uint64_t l
         }
         for (size_t i = 0; i < HELD; i++) {
             rf_catalog_free(held[i]);
-            held[i] = NULL;
+            held[i] = nullptr;
         }
-        if (job != NULL) {
+        if (job != nullptr) {
             finish(job);
-            job = NULL;
+            job = nullptr;
         }
         check_at_rest(&random, (size_t)round % 3, size_max);
     }
-    (void)tear_down(NULL);
+    (void)tear_down(nullptr);
 }
 
 static void any_history_ends_as_if_the_members_had_come_at_once(void **state)
@@ -650,7 +650,7 @@ static void a_full_budget_keeps_the_v2_tables_that_save_most(void **state)
                                           .weight = 40000,
                                           .has_weight = true,
                                           .placement = "crc32"};
-    assert_int_equal(rf_member_table_put(table, &needs_table, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &needs_table, nullptr), 1);
     settle();
     look_up("go");
     assert_int_equal(serve(2000000, 0, 2000000), 4);
@@ -828,12 +828,12 @@ static void only_a_group_that_is_deferred_for_five_seconds_is_stale(void **state
         assert_true(rf_group_is_deferred(group_of(names[0])));
         assert_int_equal(state_of(names[0]), RF_CLUSTER_CURRENT);
         assert_int_equal(state_of("bystander"), RF_CLUSTER_CURRENT);
-        assert_int_equal(rf_catalog_state(catalog, NULL), RF_CLUSTER_CURRENT);
+        assert_int_equal(rf_catalog_state(catalog, nullptr), RF_CLUSTER_CURRENT);
 
         commit_round();
         assert_int_equal(catalog->overdue_count, 0);
         assert_int_equal(rf_ring_members_count(group_of(names[2])->ring), 3);
-        (void)tear_down(NULL);
+        (void)tear_down(nullptr);
     }
 }
 
@@ -862,7 +862,7 @@ static void run_job_for(uint64_t duration_ms)
     struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
     rf_ring_job_run(job);
     now_ns += duration_ms * RF_MS;
-    assert_int_equal(rf_ring_job_end(table, job, now_ns, NULL), 0);
+    assert_int_equal(rf_ring_job_end(table, job, now_ns, nullptr), 0);
     publish_after(0);
 }
 
@@ -889,7 +889,7 @@ static void only_a_group_whose_job_is_queued_for_five_seconds_is_stale(void **st
         publish_after(0);
         assert_int_equal(rf_group_for_lookups(group_of(names[2]))->members_count, 3);
         assert_int_equal(catalog->overdue_count, 0);
-        (void)tear_down(NULL);
+        (void)tear_down(nullptr);
     }
 }
 
@@ -928,7 +928,7 @@ static void a_deferral_and_the_wait_for_a_job_add_up(void **state)
         assert_int_equal(state_of(names[2]), RF_CLUSTER_STALE);
         run_job_for(1);
         assert_int_equal(catalog->overdue_count, 0);
-        (void)tear_down(NULL);
+        (void)tear_down(nullptr);
     }
 }
 
@@ -978,19 +978,19 @@ static void a_failure_to_mark_a_group_is_reported_and_retried(void **state)
         commit_round();
         now_ns += 5 * RF_S;
         rf_member_table_begin_round(table, round_work, now_ns);
-        struct rf_catalog *next = NULL;
+        struct rf_catalog *next = nullptr;
         failing_alloc_in = count;
-        const int code = rf_member_table_commit(table, &next, NULL);
+        const int code = rf_member_table_commit(table, &next, nullptr);
         has_failed = failing_alloc_in == 0;
         failing_alloc_in = 0;
-        if (next != NULL) {
+        if (next != nullptr) {
             rf_catalog_free(catalog);
             catalog = next;
         }
         assert_true(code != 0 || is_marked_or_has_two_members(names[2]));
         rf_catalog_free(commit_and_hold());
         assert_true(is_marked_or_has_two_members(names[2]));
-        (void)tear_down(NULL);
+        (void)tear_down(nullptr);
     }
 }
 
@@ -1004,13 +1004,13 @@ static void a_deferred_group_does_not_become_current_with_its_registry(void **st
         commit_round();
         assert_true(rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_CURRENT)));
         rf_catalog_free(commit_and_hold());
-        assert_int_equal(rf_catalog_state(catalog, NULL), RF_CLUSTER_CURRENT);
+        assert_int_equal(rf_catalog_state(catalog, nullptr), RF_CLUSTER_CURRENT);
         assert_int_equal(state_of(names[0]), RF_CLUSTER_CURRENT);
         assert_int_equal(state_of(names[1]), RF_CLUSTER_STALE);
         commit_round();
         assert_int_equal(state_of(names[1]), RF_CLUSTER_CURRENT);
         assert_int_equal(state_of(names[2]), RF_CLUSTER_STALE);
-        (void)tear_down(NULL);
+        (void)tear_down(nullptr);
     }
 }
 
@@ -1032,8 +1032,8 @@ static void a_deferred_change_is_awaited_until_its_group_is_overdue(void **state
     (void)state;
     start_with_budget();
     put_in_all("second", 1000);
-    struct rf_ring_wait shown = {0};
-    struct rf_ring_wait late = {0};
+    struct rf_ring_wait shown = {};
+    struct rf_ring_wait late = {};
     commit_round();
     assert_false(rf_catalog_shows(catalog, names[1], &shown, now_ns));
     assert_false(rf_catalog_shows(catalog, names[2], &late, now_ns));
@@ -1077,7 +1077,7 @@ static void a_deferred_group_is_overdue_only_from_a_failure_until_its_retry(void
     put(names[0], "second", 1000);
     put(names[1], "second", 1000);
     commit_round();
-    struct rf_ring_wait wait = {0};
+    struct rf_ring_wait wait = {};
     assert_false(rf_catalog_shows(catalog, names[1], &wait, now_ns));
     assert_int_equal(catalog->overdue_count, 0);
 
@@ -1194,7 +1194,7 @@ static void requested_rings_keep_the_budget(void **state)
         assert_int_equal(update().has_more, round < 3);
         size_t built_count = 0;
         for (size_t g = 0; g < 3; g++) {
-            built_count += group_of(names[g])->ring != NULL;
+            built_count += group_of(names[g])->ring != nullptr;
         }
         assert_int_equal(built_count, round);
     }
@@ -1265,21 +1265,21 @@ static void a_needed_ring_is_built_beside_a_v2_table_if_both_fit(void **state)
                                               .weight = weight,
                                               .has_weight = true,
                                               .placement = "crc32"};
-        assert_int_equal(rf_member_table_put(table, &needs_table, NULL), 1);
+        assert_int_equal(rf_member_table_put(table, &needs_table, nullptr), 1);
         count_lookups(group_of(names[0]), 100000);
         (void)update();
         struct rf_ring_job *optional = rf_ring_job_take(table, now_ns);
         rf_group_request(group_of("go"));
         (void)update();
         struct rf_ring_job *needed = rf_ring_job_take(table, now_ns);
-        assert_int_equal(needed != NULL, weight == 30000);
-        if (needed != NULL) {
+        assert_int_equal(needed != nullptr, weight == 30000);
+        if (needed != nullptr) {
             finish(needed);
         }
         finish(optional);
         settle();
         assert_non_null(group_of("go")->ring);
-        (void)tear_down(NULL);
+        (void)tear_down(nullptr);
     }
 }
 
@@ -1356,5 +1356,5 @@ int main(void)
         cmocka_unit_test_teardown(no_budget_changes_an_owner, tear_down),
         cmocka_unit_test(any_history_ends_as_if_the_members_had_come_at_once),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

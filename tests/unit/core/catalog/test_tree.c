@@ -65,7 +65,7 @@ static void check_selection(const struct version *version, size_t first, uint64_
     struct rf_tree_cursor cursor =
         rf_tree_select(version->tree, rf_slice_text(first == 0 ? "" : keys[first - 1]), above);
     for (size_t i = first; i < KEYS; i++) {
-        if (version->items[i] != NULL && version->values[i] > above) {
+        if (version->items[i] != nullptr && version->values[i] > above) {
             assert_ptr_equal(rf_tree_next(&cursor), version->items[i]);
             assert_int_equal(cursor.value, version->values[i]);
         }
@@ -78,9 +78,9 @@ static void check_version(const struct version *version)
     size_t count = 0;
     rf_tree_check(version->tree);
     for (size_t i = 0; i < KEYS; i++) {
-        assert_ptr_equal(rf_tree_find(version->tree, rf_slice_text(keys[i]), NULL),
+        assert_ptr_equal(rf_tree_find(version->tree, rf_slice_text(keys[i]), nullptr),
                          version->items[i]);
-        if (version->items[i] != NULL) {
+        if (version->items[i] != nullptr) {
             assert_ptr_equal(rf_tree_at(version->tree, count++), version->items[i]);
         }
     }
@@ -113,7 +113,7 @@ static void every_version_stays_as_it_was(void **state)
             put(&now, i, step);
         } else {
             assert_int_equal(rf_tree_remove(&now.tree, &owner, keys[i]), 0);
-            now.items[i] = NULL;
+            now.items[i] = nullptr;
         }
         if (rf_random_below(&random, 300) == 0) {
             struct version *old = &held[rf_random_below(&random, HELD)];
@@ -156,5 +156,5 @@ int main(void)
         cmocka_unit_test(every_version_stays_as_it_was),
         cmocka_unit_test(a_change_touches_the_items_of_one_leaf),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

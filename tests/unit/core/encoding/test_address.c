@@ -81,7 +81,7 @@ static void sockaddr_round_trip_keeps_the_address(void **state)
     struct sockaddr_storage storage;
     assert_int_equal(rf_address_to_sockaddr(&mapped, &storage), sizeof(struct sockaddr_in));
     assert_int_equal(storage.ss_family, AF_INET);
-    const struct rf_address none = {0};
+    const struct rf_address none = {};
     assert_int_equal(rf_address_to_sockaddr(&none, &storage), 0);
     const struct sockaddr_un un = {.sun_family = AF_UNIX};
     struct rf_address back = mapped;
@@ -126,8 +126,8 @@ static void host_and_port_are_split(void **state)
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct rf_host_port host_port;
-        assert_int_equal(rf_host_port_parse(cases[i].text, cases[i].default_port, &host_port, NULL),
-                         0);
+        assert_int_equal(
+            rf_host_port_parse(cases[i].text, cases[i].default_port, &host_port, nullptr), 0);
         assert_string_equal(host_port.host, cases[i].host);
         assert_int_equal(host_port.port, cases[i].port);
     }
@@ -140,7 +140,7 @@ static void host_and_port_are_formatted_as_they_are_read(void **state)
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         struct rf_host_port host_port;
         char text[RF_HOST_PORT_TEXT_SIZE];
-        assert_int_equal(rf_host_port_parse(texts[i], 0, &host_port, NULL), 0);
+        assert_int_equal(rf_host_port_parse(texts[i], 0, &host_port, nullptr), 0);
         assert_string_equal(rf_host_port_format(&host_port, text), texts[i]);
     }
 }
@@ -149,14 +149,14 @@ static void a_port_to_bind_may_be_zero_but_not_absent(void **state)
 {
     (void)state;
     struct rf_host_port host_port;
-    assert_int_equal(rf_host_port_parse_bind("127.0.0.1:0", 0, &host_port, NULL), 0);
+    assert_int_equal(rf_host_port_parse_bind("127.0.0.1:0", 0, &host_port, nullptr), 0);
     assert_string_equal(host_port.host, "127.0.0.1");
     assert_int_equal(host_port.port, 0);
-    assert_int_equal(rf_host_port_parse_bind("[10.0.0.1]:80", 0, &host_port, NULL), 0);
+    assert_int_equal(rf_host_port_parse_bind("[10.0.0.1]:80", 0, &host_port, nullptr), 0);
     assert_string_equal(host_port.host, "10.0.0.1");
-    assert_int_equal(rf_host_port_parse_bind("[h]:80", 0, &host_port, NULL), -EINVAL);
-    assert_int_equal(rf_host_port_parse("[10.0.0.1]:80", 0, &host_port, NULL), -EINVAL);
-    struct rf_error err = {0};
+    assert_int_equal(rf_host_port_parse_bind("[h]:80", 0, &host_port, nullptr), -EINVAL);
+    assert_int_equal(rf_host_port_parse("[10.0.0.1]:80", 0, &host_port, nullptr), -EINVAL);
+    struct rf_error err = {};
     assert_int_equal(rf_host_port_parse_bind("h:", 0, &host_port, &err), -EINVAL);
     assert_string_equal(err.text, "address 'h:': port '': allowed 0..65535");
 }
@@ -190,7 +190,7 @@ static void host_and_port_refusals_say_which_part_is_wrong(void **state)
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct rf_host_port host_port = {.port = 4711};
-        struct rf_error err = {0};
+        struct rf_error err = {};
         assert_int_equal(rf_host_port_parse(cases[i].text, cases[i].default_port, &host_port, &err),
                          -EINVAL);
         assert_string_equal(err.text, cases[i].error);
@@ -205,11 +205,11 @@ static void hosts_up_to_the_longest_dns_name_are_taken(void **state)
     struct rf_host_port host_port;
     memset(text, 'h', RF_HOST_SIZE_MAX + 1);
     strcpy(text + RF_HOST_SIZE_MAX, ":80");
-    assert_int_equal(rf_host_port_parse(text, 0, &host_port, NULL), 0);
+    assert_int_equal(rf_host_port_parse(text, 0, &host_port, nullptr), 0);
     assert_int_equal(strlen(host_port.host), RF_HOST_SIZE_MAX);
     text[RF_HOST_SIZE_MAX] = 'h';
     strcpy(text + RF_HOST_SIZE_MAX + 1, ":80");
-    assert_int_equal(rf_host_port_parse(text, 0, &host_port, NULL), -EINVAL);
+    assert_int_equal(rf_host_port_parse(text, 0, &host_port, nullptr), -EINVAL);
 }
 
 static void literals_and_the_empty_host_resolve_without_a_resolver(void **state)
@@ -224,7 +224,7 @@ static void literals_and_the_empty_host_resolve_without_a_resolver(void **state)
         struct rf_address addresses[4];
         char text[RF_ADDRESS_TEXT_SIZE];
         strcpy(host_port.host, cases[i].host);
-        assert_int_equal(rf_host_port_resolve(&host_port, addresses, 4, NULL), 1);
+        assert_int_equal(rf_host_port_resolve(&host_port, addresses, 4, nullptr), 1);
         assert_string_equal(rf_address_format(&addresses[0], text), cases[i].text);
     }
 }
@@ -234,7 +234,7 @@ static void a_host_that_cannot_exist_is_named(void **state)
     (void)state;
     struct rf_host_port host_port = {.host = "256.256.256.256:1", .port = 80};
     struct rf_address addresses[1];
-    struct rf_error err = {0};
+    struct rf_error err = {};
     memset(host_port.host, 'x', 100); /* no label of a name has more than 63 bytes */
     host_port.host[100] = '\0';
     assert_int_equal(rf_host_port_resolve(&host_port, addresses, 1, &err), -EHOSTUNREACH);
@@ -244,9 +244,9 @@ static void a_host_that_cannot_exist_is_named(void **state)
 static struct rf_address parsed(const char *text)
 {
     struct rf_host_port host_port;
-    struct rf_address address = {0};
-    assert_int_equal(rf_host_port_parse(text, 0, &host_port, NULL), 0);
-    assert_int_equal(rf_host_port_resolve(&host_port, &address, 1, NULL), 1);
+    struct rf_address address = {};
+    assert_int_equal(rf_host_port_parse(text, 0, &host_port, nullptr), 0);
+    assert_int_equal(rf_host_port_resolve(&host_port, &address, 1, nullptr), 1);
     return address;
 }
 
@@ -288,5 +288,5 @@ int main(void)
         cmocka_unit_test(a_host_that_cannot_exist_is_named),
         cmocka_unit_test(address_prefix_is_an_ipv4_address_or_an_ipv6_network),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

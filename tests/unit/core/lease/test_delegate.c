@@ -29,7 +29,7 @@ static int execute(struct rf_lease_request request, uint64_t sequence)
     struct rf_lease_result result;
     uint64_t version;
     request.sequence = sequence;
-    return rf_leases_write(leases, &request, NULL, NULL, &result, &version, NULL);
+    return rf_leases_write(leases, &request, nullptr, nullptr, &result, &version, nullptr);
 }
 
 static void put_and_delegate(uint64_t sequence)
@@ -73,7 +73,7 @@ static int set_up(void **state)
         .lease.member = {.group = "web", .id = "a", .addr = "h:1", .instance = 7, .ttl_s = TTL_S},
         .lease.token = "web",
         .is_held = true};
-    delegation = NULL;
+    delegation = nullptr;
     put_and_delegate(1);
     return 0;
 }
@@ -151,11 +151,11 @@ static void a_successor_a_reload_a_revocation_and_a_deletion_recall_it(void **st
     assert_int_equal(execute(successor, 0), 0);
 
     put_and_delegate(2);
-    assert_int_equal(rf_leases_revoke(leases, &(size_t){0}, is_none, NULL), 0);
+    assert_int_equal(rf_leases_revoke(leases, &(size_t){}, is_none, nullptr), 0);
     assert_false(renew(3));
 
     put_and_delegate(3);
-    assert_int_equal(rf_leases_revoke(leases, &(size_t){0}, is_any, NULL), 1);
+    assert_int_equal(rf_leases_revoke(leases, &(size_t){}, is_any, nullptr), 1);
     assert_false(renew(4));
 
     put_and_delegate(4);
@@ -184,7 +184,7 @@ static void it_needs_a_majority_and_a_table_that_runs(void **state)
     assert_false(renew(2));
     rf_leases_tick(leases, now);
     assert_true(renew(2));
-    assert_int_equal(rf_leases_set_size(leases, 3, NULL), 0);
+    assert_int_equal(rf_leases_set_size(leases, 3, nullptr), 0);
     assert_false(renew(3));
 }
 
@@ -221,7 +221,7 @@ static void *renew_until_recalled(void *ret_sequence)
     while (rf_delegation_renew(delegation, &renewals, (struct rf_renewal){*sequence + 1, 0})) {
         ++*sequence;
     }
-    return NULL;
+    return nullptr;
 }
 
 static void a_recall_sees_every_renewal_that_succeeded(void **state)
@@ -231,12 +231,12 @@ static void a_recall_sees_every_renewal_that_succeeded(void **state)
     for (int i = 0; i < 50; i++) {
         const uint64_t first = sequence;
         pthread_t thread;
-        assert_int_equal(pthread_create(&thread, NULL, renew_until_recalled, &sequence), 0);
+        assert_int_equal(pthread_create(&thread, nullptr, renew_until_recalled, &sequence), 0);
         while (rf_delegation_last(delegation).sequence == first) {
             rf_clock_sleep(RF_MS / 100);
         }
-        assert_int_equal(rf_leases_revoke(leases, &(size_t){0}, is_none, NULL), 0);
-        assert_int_equal(pthread_join(thread, NULL), 0);
+        assert_int_equal(rf_leases_revoke(leases, &(size_t){}, is_none, nullptr), 0);
+        assert_int_equal(pthread_join(thread, nullptr), 0);
         assert_int_equal(execute(held, sequence - 1), -EEXIST);
         put_and_delegate(sequence);
     }
@@ -296,5 +296,5 @@ int main(void)
         TEST(a_revocation_takes_short_slices_and_misses_nothing_while_the_table_grows),
         TEST(a_recall_sees_every_renewal_that_succeeded),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -33,7 +33,7 @@ static void set_link(int a, int b, bool is_up)
             rf_leases_close(registries[from], streams[from][to]);
         }
         streams[from][to] =
-            is_up ? rf_leases_open(registries[from], name, 1 + (uint64_t)to, NULL) : -1;
+            is_up ? rf_leases_open(registries[from], name, 1 + (uint64_t)to, nullptr) : -1;
     }
 }
 
@@ -52,7 +52,7 @@ static size_t exchange(void)
                                     : rf_leases_send(registries[from], streams[from][to], message);
             if (size > 0) {
                 assert_int_equal(rf_leases_receive(registries[to], streams[to][from],
-                                                   rf_slice(message, size), NULL),
+                                                   rf_slice(message, size), nullptr),
                                  0);
             }
             total += size;
@@ -90,7 +90,7 @@ static void wait_s(uint64_t seconds)
         (void)exchange();
     }
     for (int i = 0; i < COUNT; i++) {
-        rf_leases_age_marks(registries[i], is_running, NULL);
+        rf_leases_age_marks(registries[i], is_running, nullptr);
     }
     (void)exchange();
 }
@@ -127,7 +127,7 @@ static int tear_down(void **state)
 static int set(int at, const char *id, bool is_drained, const char *reason)
 {
     const struct rf_mark mark = {"web", id, reason, .is_lifted = !is_drained};
-    return rf_leases_set_mark(registries[at], &mark, true, &(uint64_t){0}, NULL);
+    return rf_leases_set_mark(registries[at], &mark, true, &(uint64_t){}, nullptr);
 }
 
 static const struct rf_mark *find(int at, const char *id)
@@ -141,7 +141,7 @@ static const char *views(const char *id)
     static char text[COUNT + 1];
     for (int i = 0; i < COUNT; i++) {
         const struct rf_mark *mark = find(i, id);
-        text[i] = (char)(mark == NULL ? '-' : mark->is_lifted ? 'l' : 'd');
+        text[i] = (char)(mark == nullptr ? '-' : mark->is_lifted ? 'l' : 'd');
     }
     return text;
 }
@@ -149,7 +149,7 @@ static const char *views(const char *id)
 static void a_mark_expires_seven_days_after_its_member_was_last_seen(void **state)
 {
     (void)state;
-    assert_int_equal(set(0, "x", true, NULL), 0);
+    assert_int_equal(set(0, "x", true, nullptr), 0);
     is_present = true;
     for (int day = 0; day < 30; day++) {
         wait_s(DAY_S);
@@ -166,13 +166,13 @@ static void a_mark_expires_seven_days_after_its_member_was_last_seen(void **stat
 static void a_registry_that_is_cut_off_lets_no_mark_expire(void **state)
 {
     (void)state;
-    assert_int_equal(set(0, "x", true, NULL), 0);
+    assert_int_equal(set(0, "x", true, nullptr), 0);
     (void)exchange();
     set_link(0, 2, false);
     set_link(1, 2, false);
     for (int day = 0; day < 10; day++) {
         is_present = true;
-        rf_leases_age_marks(registries[0], is_running, NULL);
+        rf_leases_age_marks(registries[0], is_running, nullptr);
         is_present = false;
         wait_s(DAY_S);
     }
@@ -188,7 +188,7 @@ static void a_write_is_confirmed_only_when_a_peer_has_the_mark(void **state)
     (void)exchange();
     uint64_t version;
     assert_int_equal(rf_leases_set_mark(registries[0], &(struct rf_mark){.group = "web", .id = "x"},
-                                        true, &version, NULL),
+                                        true, &version, nullptr),
                      0);
     assert_false(rf_leases_confirmation(registries[0], version).is_confirmed);
     (void)exchange();
@@ -238,16 +238,16 @@ static void marks_and_tombstones_are_limited_and_not_sent_twice(void **state)
     char id[16];
     for (int i = 0; i <= RF_MARK_TOMBSTONES_MAX; i++) {
         (void)snprintf(id, sizeof(id), "old-%d", i);
-        assert_int_equal(set(0, id, false, NULL), 0);
+        assert_int_equal(set(0, id, false, nullptr), 0);
     }
     for (int i = 0; i <= RF_MARKS_UNSHARED_MAX; i++) {
         (void)snprintf(id, sizeof(id), "%d", i);
-        assert_int_equal(set(0, id, true, NULL), i < RF_MARKS_UNSHARED_MAX ? 0 : RF_ELIMIT);
+        assert_int_equal(set(0, id, true, nullptr), i < RF_MARKS_UNSHARED_MAX ? 0 : RF_ELIMIT);
     }
     (void)exchange();
     assert_string_equal(views("old-0"), "---");
     assert_string_equal(views("old-1"), "lll");
-    assert_int_equal(set(1, "new", true, NULL), RF_ELIMIT);
+    assert_int_equal(set(1, "new", true, nullptr), RF_ELIMIT);
     assert_int_equal(set(1, "0", true, "another reason"), 0);
     (void)exchange();
     set_link(0, 1, true);
@@ -258,18 +258,18 @@ static int pin(int at, const char *group, uint64_t position, const char *id)
 {
     const struct rf_mark mark = {
         .kind = RF_MARK_PIN, .group = group, .id = id, .position = position, .key = "key"};
-    return rf_leases_set_mark(registries[at], &mark, true, &(uint64_t){0}, NULL);
+    return rf_leases_set_mark(registries[at], &mark, true, &(uint64_t){}, nullptr);
 }
 
 static void the_kinds_of_one_member_are_separate_and_conflicts_converge(void **state)
 {
     (void)state;
     struct rf_mark weight = {.kind = RF_MARK_WEIGHT, .group = "web", .id = "x"};
-    assert_int_equal(set(0, "x", true, NULL), 0);
+    assert_int_equal(set(0, "x", true, nullptr), 0);
     (void)exchange();
     for (int at = 0; at < COUNT; at++) { /* with equal stamps */
         weight.weight = 100 * (uint32_t)(at + 1);
-        assert_int_equal(rf_leases_set_mark(registries[at], &weight, true, &(uint64_t){0}, NULL),
+        assert_int_equal(rf_leases_set_mark(registries[at], &weight, true, &(uint64_t){}, nullptr),
                          0);
         assert_int_equal(pin(at, "web", 7, (const char *[]){"y", "z", "x"}[at]), 0);
     }
@@ -297,7 +297,7 @@ static void pins_are_limited_in_each_group_and_leave_room_for_drains(void **stat
         }
     }
     assert_int_equal(pin(0, "web", 0, "x"), RF_ELIMIT);
-    assert_int_equal(set(0, "x", true, NULL), 0);
+    assert_int_equal(set(0, "x", true, nullptr), 0);
 }
 
 static void the_last_places_are_for_other_groups_and_listed_members(void **state)
@@ -305,12 +305,12 @@ static void the_last_places_are_for_other_groups_and_listed_members(void **state
     (void)state;
     for (int kind = 0; kind < RF_MARK_KINDS_COUNT; kind++) {
         const struct rf_mark mark = {.kind = kind, .group = "web", .id = "x"};
-        assert_int_equal(rf_lease_check_new_mark(&mark, false, 8999, 0, NULL), 0);
-        assert_int_equal(rf_lease_check_new_mark(&mark, false, 9000, 0, NULL), RF_ELIMIT);
-        assert_int_equal(rf_lease_check_new_mark(&mark, true, 9799, 799, NULL), 0);
-        assert_int_equal(rf_lease_check_new_mark(&mark, true, 9800, 800, NULL), RF_ELIMIT);
-        assert_int_equal(rf_lease_check_new_mark(&mark, true, 9999, 0, NULL), 0);
-        assert_int_equal(rf_lease_check_new_mark(&mark, true, 10000, 0, NULL), RF_ELIMIT);
+        assert_int_equal(rf_lease_check_new_mark(&mark, false, 8999, 0, nullptr), 0);
+        assert_int_equal(rf_lease_check_new_mark(&mark, false, 9000, 0, nullptr), RF_ELIMIT);
+        assert_int_equal(rf_lease_check_new_mark(&mark, true, 9799, 799, nullptr), 0);
+        assert_int_equal(rf_lease_check_new_mark(&mark, true, 9800, 800, nullptr), RF_ELIMIT);
+        assert_int_equal(rf_lease_check_new_mark(&mark, true, 9999, 0, nullptr), 0);
+        assert_int_equal(rf_lease_check_new_mark(&mark, true, 10000, 0, nullptr), RF_ELIMIT);
     }
 }
 
@@ -319,7 +319,7 @@ static void a_failed_allocation_changes_nothing(void **state)
     (void)state;
     assert_int_equal(set(0, "x", true, "first"), 0);
     failing_alloc_in = 1;
-    const int code = set(0, "x", false, NULL);
+    const int code = set(0, "x", false, nullptr);
     assert_int_equal(failing_alloc_in, 0);
     assert_int_equal(code, -ENOMEM);
     assert_string_equal(views("x"), "d--");
@@ -339,5 +339,5 @@ int main(void)
         TEST(the_last_places_are_for_other_groups_and_listed_members),
         TEST(a_failed_allocation_changes_nothing),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -52,9 +52,9 @@ static void put(struct rf_leases *leases, int host, int port)
     const struct rf_lease_request request = {
         .lease.member = {.group = "web", .id = addr, .addr = addr, .ttl_s = TTL_S, .instance = 1}};
     struct rf_lease_result result;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     uint64_t version;
-    assert_int_equal(rf_leases_write(leases, &request, admit, NULL, &result, &version, &err), 0);
+    assert_int_equal(rf_leases_write(leases, &request, admit, nullptr, &result, &version, &err), 0);
 }
 
 /* Host 1 gets many members, and each further host gets one. */
@@ -124,5 +124,5 @@ int main(void)
         cmocka_unit_test(a_host_that_is_late_after_the_others_starts_a_hold),
         cmocka_unit_test(a_hold_ends_when_the_third_host_renews),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

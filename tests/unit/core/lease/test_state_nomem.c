@@ -53,9 +53,9 @@ static int write_request(struct rf_leases *leases, struct rf_lease_request reque
     struct rf_lease_result result;
     uint64_t version;
     request.lease.member.group = "web";
-    request.lease.member.id = request.lease.member.id != NULL ? request.lease.member.id : "a";
+    request.lease.member.id = request.lease.member.id != nullptr ? request.lease.member.id : "a";
     request.lease.member.ttl_s = 9;
-    return rf_leases_write(leases, &request, admit_light, NULL, &result, &version, &err);
+    return rf_leases_write(leases, &request, admit_light, nullptr, &result, &version, &err);
 }
 
 #define PUT(leases, ...)  \
@@ -66,7 +66,7 @@ static int write_request(struct rf_leases *leases, struct rf_lease_request reque
 
 static struct rf_lease_view view_of(const struct rf_leases *leases)
 {
-    struct rf_lease_view view = {0};
+    struct rf_lease_view view = {};
     (void)rf_leases_find(leases, "web", "a", &view);
     return view;
 }
@@ -174,8 +174,8 @@ static int deliver(struct rf_leases *from, struct rf_leases *to)
 
 static void connect_pair(struct rf_leases *a, struct rf_leases *b)
 {
-    assert_int_equal(rf_leases_open(a, "b", 2, NULL), 0);
-    assert_int_equal(rf_leases_open(b, "a", 1, NULL), 0);
+    assert_int_equal(rf_leases_open(a, "b", 2, nullptr), 0);
+    assert_int_equal(rf_leases_open(b, "a", 1, nullptr), 0);
     assert_int_equal(deliver(b, a), 0);
 }
 
@@ -233,7 +233,8 @@ static void what_a_newer_release_adds_is_skipped(void **state)
     struct rf_leases *a = registry("a", 1);
     struct rf_leases *b = registry("b", 2);
     connect_pair(a, b);
-    assert_int_equal(rf_leases_receive(a, 0, rf_slice_text("\x7a\x02hi"), NULL), 0); /* field 15 */
+    assert_int_equal(rf_leases_receive(a, 0, rf_slice_text("\x7a\x02hi"), nullptr),
+                     0); /* field 15 */
     const struct rf_lease fields = {.member.group = "web",
                                     .member.id = "a",
                                     .member.instance = 1,
@@ -250,9 +251,9 @@ static void what_a_newer_release_adds_is_skipped(void **state)
     changes.records = (RfPeer__Record *[]){&records[0], &records[1]};
     RfPeer__Message message = RF_PEER__MESSAGE__INIT;
     message.changes = &changes;
-    assert_int_equal(
-        rf_leases_receive(a, 0, rf_slice(buffer, rf_peer__message__pack(&message, buffer)), NULL),
-        0);
+    assert_int_equal(rf_leases_receive(
+                         a, 0, rf_slice(buffer, rf_peer__message__pack(&message, buffer)), nullptr),
+                     0);
     assert_non_null(view_of(a).lease);
     assert_int_equal(view_of(a).member.reason, RF_REASON_REGISTERED);
     rf_leases_free(a);
@@ -310,7 +311,7 @@ static void relay_run(struct rf_leases *to, uint32_t run)
     RfPeer__Message message = RF_PEER__MESSAGE__INIT;
     message.changes = &changes;
     const size_t size = rf_peer__message__pack(&message, buffer);
-    assert_int_equal(rf_leases_receive(to, 0, rf_slice(buffer, size), NULL), 0);
+    assert_int_equal(rf_leases_receive(to, 0, rf_slice(buffer, size), nullptr), 0);
 }
 
 static void the_newest_runs_are_kept_in_any_order_of_arrival(void **state)
@@ -342,7 +343,7 @@ static size_t pass(struct rf_leases *from, int out, struct rf_leases *to, int in
 {
     const size_t size = rf_leases_send(from, out, buffer);
     if (size > 0) {
-        assert_int_equal(rf_leases_receive(to, in, rf_slice(buffer, size), NULL), 0);
+        assert_int_equal(rf_leases_receive(to, in, rf_slice(buffer, size), nullptr), 0);
     }
     return size;
 }
@@ -361,10 +362,10 @@ static size_t relayed_size(bool loses_a)
     }
     connect_pair(a, b);
     assert_int_equal(deliver(a, b), 0);
-    assert_int_equal(rf_leases_open(a, "c", 3, NULL), 1);
-    assert_int_equal(rf_leases_open(b, "c", 3, NULL), 1);
-    assert_int_equal(rf_leases_open(c, "a", 1, NULL), 0);
-    assert_int_equal(rf_leases_open(c, "b", 2, NULL), 1);
+    assert_int_equal(rf_leases_open(a, "c", 3, nullptr), 1);
+    assert_int_equal(rf_leases_open(b, "c", 3, nullptr), 1);
+    assert_int_equal(rf_leases_open(c, "a", 1, nullptr), 0);
+    assert_int_equal(rf_leases_open(c, "b", 2, nullptr), 1);
     size_t size = 0;
     for (int turn = 0; turn < TURNS; turn++) {
         if (!loses_a || turn < 3) {
@@ -402,7 +403,7 @@ static void a_member_is_listed_even_if_its_host_cannot_be_tracked(void **state)
         const int code = PUT(leases, .lease.member.instance = 1);
         has_failed = failing_alloc_in == 0;
         failing_alloc_in = 0;
-        assert_int_equal(view_of(leases).lease != NULL, code == 0);
+        assert_int_equal(view_of(leases).lease != nullptr, code == 0);
 
         assert_int_equal(PUT(leases, .lease.member.instance = 2), 0);
         struct rf_hosts_status status;
@@ -467,5 +468,5 @@ int main(void)
         cmocka_unit_test(a_table_is_relayed_only_if_its_registry_stops_sending_it),
         cmocka_unit_test(a_single_registry_waits_only_if_a_member_of_a_previous_run_returns),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -24,7 +24,7 @@ static void sums_run_over_the_threads_in_the_order_of_the_table(void **state)
 {
     (void)state;
     struct fruit_counters threads[2];
-    uint64_t sums[FRUIT_COUNT] = {0};
+    uint64_t sums[FRUIT_COUNT] = {};
     memset(threads, 0, sizeof(threads));
     rf_counter_add(&threads[0].eaten, 3);
     rf_counter_add(&threads[0].eaten, 2);
@@ -93,5 +93,5 @@ int main(void)
         cmocka_unit_test(structs_of_two_threads_share_no_cache_line),
         cmocka_unit_test(every_server_counter_says_what_it_counts),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

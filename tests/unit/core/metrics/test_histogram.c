@@ -288,5 +288,5 @@ int main(void)
         cmocka_unit_test(merging_an_empty_one_changes_nothing_either_way),
         cmocka_unit_test(a_cleared_one_is_as_new),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -40,11 +40,11 @@ static int connect_to_target(void (*prepare)(int fd))
 static void only_a_listener_counts_as_connected(void **state)
 {
     (void)state;
-    assert_int_equal(connect_to_target(NULL), -EAFNOSUPPORT);
+    assert_int_equal(connect_to_target(nullptr), -EAFNOSUPPORT);
     target = (struct rf_address){.ip = {127, 0, 0, 1}};
     const int listener = socket(AF_INET, SOCK_STREAM, 0);
     bind_target(listener);
-    assert_int_equal(connect_to_target(NULL), -ECONNREFUSED);
+    assert_int_equal(connect_to_target(nullptr), -ECONNREFUSED);
     assert_int_equal(connect_to_target(bind_target), -ECONNREFUSED); /* connected to itself */
     assert_int_equal(listen(listener, 1), 0);
     assert_int_equal(connect_to_target(rf_socket_no_delay), 0);
@@ -56,5 +56,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_a_listener_counts_as_connected),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

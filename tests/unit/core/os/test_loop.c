@@ -18,15 +18,15 @@ static void *run(void *loop)
 {
     while (rf_loop_continues(loop)) {
         (void)sem_post(&iterations);
-        rf_loop_wait(loop, &(struct pollfd){0}, 1, UINT64_MAX);
+        rf_loop_wait(loop, &(struct pollfd){}, 1, UINT64_MAX);
     }
-    return NULL;
+    return nullptr;
 }
 
 static void start(struct rf_loop *loop, const char *name)
 {
-    assert_int_equal(rf_loop_open(loop, NULL), 0);
-    assert_int_equal(rf_loop_start(loop, name, run, loop, NULL), 0);
+    assert_int_equal(rf_loop_open(loop, nullptr), 0);
+    assert_int_equal(rf_loop_start(loop, name, run, loop, nullptr), 0);
     assert_int_equal(sem_wait(&iterations), 0);
     rf_clock_sleep(RF_MS); /* so that later progress has a later time */
 }
@@ -35,8 +35,8 @@ static void the_slowest_loop_is_the_watched_one_that_has_not_been_woken(void **s
 {
     (void)state;
     struct rf_loop unwatched = {.may_block = true};
-    struct rf_loop first = {0};
-    struct rf_loop second = {0};
+    struct rf_loop first = {};
+    struct rf_loop second = {};
     assert_int_equal(sem_init(&iterations, 0, 0), 0);
     start(&unwatched, "unwatched");
     start(&first, "first");
@@ -69,5 +69,5 @@ int main(void)
         cmocka_unit_test(the_slowest_loop_is_the_watched_one_that_has_not_been_woken),
         cmocka_unit_test(a_timeout_never_ends_before_its_deadline),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

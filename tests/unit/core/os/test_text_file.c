@@ -26,7 +26,7 @@ static const char *read_whole(struct rf_slice bytes)
     assert_int_equal(write(fd, bytes.data, bytes.size), bytes.size);
     char path[32];
     (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
-    struct rf_slice contents = {0};
+    struct rf_slice contents = {};
     struct rf_error err;
     if (rf_text_file_read(path, SIZE_MAX_FILE, &contents, &err) == 0) {
         assert_int_equal(strlen((const char *)contents.data), contents.size);
@@ -120,5 +120,5 @@ int main(void)
         cmocka_unit_test(utf16_and_bare_carriage_returns_are_refused_by_name),
         cmocka_unit_test(the_limit_of_a_line_counts_only_its_text),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

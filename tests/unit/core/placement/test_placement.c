@@ -32,7 +32,7 @@ struct counts {
 static enum rf_placement parse_placement(const char *word)
 {
     enum rf_placement placement;
-    assert_int_equal(rf_placement_parse(word, &placement, NULL), 0);
+    assert_int_equal(rf_placement_parse(word, &placement, nullptr), 0);
     return placement;
 }
 
@@ -40,10 +40,10 @@ static enum rf_placement parse_placement(const char *word)
 static size_t parse_key(const char *word, char ret_key[KEY_SIZE])
 {
     const char *end = strrchr(word, '"');
-    assert_true(word[0] == '"' && end != NULL && end > word);
+    assert_true(word[0] == '"' && end != nullptr && end > word);
     size_t size = (size_t)(end - word) - 1;
     if (end[1] == '*') {
-        size = strtoul(end + 2, NULL, 10);
+        size = strtoul(end + 2, nullptr, 10);
         assert_uint_in_range(size, 1, KEY_SIZE);
         memset(ret_key, word[1], size);
     } else {
@@ -83,7 +83,7 @@ static void check_point(char *rest)
     char id[KEY_SIZE];
     enum rf_placement placement = parse_placement(next_word(&rest));
     id[parse_key(next_word(&rest), id)] = '\0';
-    uint32_t number = (uint32_t)strtoul(next_word(&rest), NULL, 10);
+    uint32_t number = (uint32_t)strtoul(next_word(&rest), nullptr, 10);
     uint64_t expected = parse_hash(placement, next_word(&rest));
     uint64_t points[3];
     rf_placement_points(placement, id, number, 1, points);
@@ -103,18 +103,18 @@ static void make_set(struct named_set *set, char *rest)
     rest = set->text;
     (void)snprintf(set->name, sizeof(set->name), "%s", next_word(&rest));
     enum rf_placement placement = parse_placement(next_word(&rest));
-    while (rest != NULL) {
+    while (rest != nullptr) {
         char *member = strsep(&rest, " ");
         char *replicas = strrchr(member, '=');
         assert_non_null(replicas);
         *replicas = '\0';
         assert_true(count < MEMBERS_MAX);
-        const uint32_t weight = (uint32_t)strtoul(replicas + 1, NULL, 10);
+        const uint32_t weight = (uint32_t)strtoul(replicas + 1, nullptr, 10);
         members[count++] = (struct rf_ring_member){
             .id = member,
             .replicas = placement == RF_PLACEMENT_V2 ? rf_v2_points_count(weight) : weight};
     }
-    assert_int_equal(rf_ring_build(placement, members, count, &set->ring, NULL), 0);
+    assert_int_equal(rf_ring_build(placement, members, count, &set->ring, nullptr), 0);
     rf_ring_check(set->ring);
 }
 
@@ -131,7 +131,7 @@ static void check_owners(const struct named_set *set, char *rest)
     assert_int_equal(count, rf_ring_members_count(set->ring));
     assert_int_equal(slots[0], rf_ring_owner(set->ring, hash));
     size_t at = 0;
-    while (rest != NULL) {
+    while (rest != nullptr) {
         assert_true(at < count);
         assert_string_equal(rf_ring_member(set->ring, slots[at++])->id, next_word(&rest));
     }
@@ -143,11 +143,11 @@ static void placement_gives_the_vectors_of_the_document(void **state)
     (void)state;
     FILE *file = fopen(RF_TESTS_DIR "/../docs/reference/placements.md", "re");
     assert_non_null(file);
-    struct named_set set = {0};
-    struct counts counts = {0};
+    struct named_set set = {};
+    struct counts counts = {};
     char line[LINE_SIZE];
     bool is_in_vectors = false;
-    while (fgets(line, sizeof(line), file) != NULL) {
+    while (fgets(line, sizeof(line), file) != nullptr) {
         assert_non_null(strchr(line, '\n'));
         line[strcspn(line, "\n")] = '\0';
         char *rest = line;
@@ -183,7 +183,7 @@ static void placement_gives_the_vectors_of_the_document(void **state)
 static void placement_is_named_and_parsed(void **state)
 {
     (void)state;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     enum rf_placement placement = RF_PLACEMENT_V2;
     assert_string_equal(rf_placement_name(RF_PLACEMENT_V2), "v2");
     assert_string_equal(rf_placement_name(RF_PLACEMENT_CRC32), "crc32");
@@ -202,5 +202,5 @@ int main(void)
         cmocka_unit_test(placement_gives_the_vectors_of_the_document),
         cmocka_unit_test(placement_is_named_and_parsed),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

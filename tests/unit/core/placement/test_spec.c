@@ -21,8 +21,8 @@
 
 static struct rf_placement_spec spec_of(const char *text)
 {
-    struct rf_placement_spec spec = {0};
-    assert_int_equal(rf_placement_spec_parse(text, &spec, NULL), 0);
+    struct rf_placement_spec spec = {};
+    assert_int_equal(rf_placement_spec_parse(text, &spec, nullptr), 0);
     return spec;
 }
 
@@ -72,7 +72,7 @@ static void spec_that_is_wrong_is_refused_in_one_clean_line(void **state)
                                         "haproxy:binary_addr",
                                         "haproxy:avalanche"};
     for (size_t i = 0; i < COUNT(wrong); i++) {
-        struct rf_placement_spec spec = {0};
+        struct rf_placement_spec spec = {};
         struct rf_error err;
         assert_int_equal(rf_placement_spec_parse(wrong[i], &spec, &err), -EINVAL);
         assert_true(rf_text_is_clean(err.text));
@@ -99,7 +99,7 @@ static void points_are_the_same_one_by_one_for_any_text(void **state)
         }
         assert_int_equal(rf_placement_spec_hash_inline(spec, text, strlen(text)),
                          rf_placement_hash(spec.placement, text, strlen(text)));
-        assert_int_equal(rf_placement_spec_hash(spec, NULL, 0),
+        assert_int_equal(rf_placement_spec_hash(spec, nullptr, 0),
                          rf_placement_spec_hash(spec, "", 0));
     }
 }
@@ -130,9 +130,9 @@ static void assert_odd_sizes(const char *spec, uint32_t usual, const char *expec
     char found[512] = "";
     for (unsigned i = 0; i < 100; i++) {
         (void)snprintf(ids[i], sizeof(ids[i]), "%u", 999 - i);
-        members[i] = (struct rf_weighted_member){ids[i], NULL, 1, NULL, NULL};
+        members[i] = (struct rf_weighted_member){ids[i], nullptr, 1, nullptr, nullptr};
         assert_int_equal(
-            rf_placement_spec_count_points(spec_of(spec), members, i + 1, counts, NULL), 0);
+            rf_placement_spec_count_points(spec_of(spec), members, i + 1, counts, nullptr), 0);
         if (usual != 0 ? counts[i] != usual : counts[i] > counts[0]) {
             (void)snprintf(found + strlen(found), sizeof(found) - strlen(found), " %u", i + 1);
         }
@@ -151,19 +151,19 @@ static void counts_are_rounded_as_the_programs_round_them(void **state)
 static void counts_take_any_weight_and_leave_out_weight_0(void **state)
 {
     (void)state;
-    static const struct rf_weighted_member members[] = {{"a", NULL, 0, NULL, NULL},
-                                                        {"b", "x", UINT32_MAX, NULL, NULL},
-                                                        {"c", "x", UINT32_MAX, NULL, NULL},
-                                                        {"d", "y", 1, NULL, NULL}};
+    static const struct rf_weighted_member members[] = {{"a", nullptr, 0, nullptr, nullptr},
+                                                        {"b", "x", UINT32_MAX, nullptr, nullptr},
+                                                        {"c", "x", UINT32_MAX, nullptr, nullptr},
+                                                        {"d", "y", 1, nullptr, nullptr}};
     for (int i = 0; i < RF_PLACEMENTS_COUNT; i++) {
         const struct rf_placement_spec spec = {.placement = (enum rf_placement)i};
         uint32_t counts[4] = {1};
         uint32_t without[3];
-        assert_int_equal(rf_placement_spec_count_points(spec, NULL, 0, NULL, NULL), 0);
-        assert_int_equal(rf_placement_spec_count_points(spec, members, 1, counts, NULL), 0);
+        assert_int_equal(rf_placement_spec_count_points(spec, nullptr, 0, nullptr, nullptr), 0);
+        assert_int_equal(rf_placement_spec_count_points(spec, members, 1, counts, nullptr), 0);
         assert_int_equal(counts[0], 0);
-        assert_int_equal(rf_placement_spec_count_points(spec, members, 4, counts, NULL), 0);
-        assert_int_equal(rf_placement_spec_count_points(spec, members + 1, 3, without, NULL), 0);
+        assert_int_equal(rf_placement_spec_count_points(spec, members, 4, counts, nullptr), 0);
+        assert_int_equal(rf_placement_spec_count_points(spec, members + 1, 3, without, nullptr), 0);
         assert_int_equal(counts[0], 0);
         assert_uint_in_range(counts[1], 1,
                              spec.placement == RF_PLACEMENT_V2 ? 67108 : RF_REPLICAS_MAX);
@@ -182,5 +182,5 @@ int main(void)
         cmocka_unit_test(counts_are_rounded_as_the_programs_round_them),
         cmocka_unit_test(counts_take_any_weight_and_leave_out_weight_0),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -48,18 +48,18 @@ static int setup(void **state)
     memset(fixture, 0, sizeof(*fixture));
     fixture->reconciler.log =
         (struct rf_log){.level_max = RF_LOG_DEBUG, .write = keep_line, .context = fixture};
-    assert_int_equal(
-        rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &fixture->reconciler.table, NULL),
-        0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2),
+                                         &fixture->reconciler.table, nullptr),
+                     0);
     *state = fixture;
     return 0;
 }
 
 static void drop_catalog(struct fixture *fixture)
 {
-    if (fixture->catalog != NULL) {
+    if (fixture->catalog != nullptr) {
         fixture->catalog->published.free(&fixture->catalog->published);
-        fixture->catalog = NULL;
+        fixture->catalog = nullptr;
     }
 }
 
@@ -121,11 +121,11 @@ static void apply_from(struct fixture *fixture, uint8_t source, enum rf_source_e
     for (size_t i = 0; i < count; i++) {
         const char *const names[TAGS_MAX] = {"group", "addr", "replicas", "weight"};
         const char *const node_values[TAGS_MAX] = {nodes[i].group, nodes[i].addr, nodes[i].replicas,
-                                                   nodes[i].replicas != NULL ? "1" : NULL};
+                                                   nodes[i].replicas != nullptr ? "1" : nullptr};
         items[i] = (struct rf_gossip_member){
             .name = nodes[i].name, .state = nodes[i].state, .tags = tags[i]};
         for (int t = 0; t < TAGS_MAX; t++) {
-            if (node_values[t] != NULL) {
+            if (node_values[t] != nullptr) {
                 tags[i][items[i].tags_count++] = (struct rf_gossip_tag){names[t], node_values[t]};
             }
         }
@@ -151,10 +151,10 @@ static void see(struct fixture *fixture, struct node node)
 static const char *member_table_text(struct fixture *fixture)
 {
     static char text[TRACE_SIZE];
-    struct rf_catalog *next = NULL;
+    struct rf_catalog *next = nullptr;
     size_t used = 0;
-    assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &next, NULL), 0);
-    if (next != NULL) {
+    assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &next, nullptr), 0);
+    if (next != nullptr) {
         drop_catalog(fixture);
         fixture->catalog = next;
     }
@@ -196,7 +196,7 @@ static void bad_tags_of_a_placement_count_as_absent_and_are_logged_once(void **s
         assert_true(apply_nodes(fixture, 0, RF_SOURCE_UPSERT, &members));
         (void)snprintf(wanted, sizeof(wanted), "web: a h:1 %s alive; ", row[3]);
         assert_string_equal(member_table_text(fixture), wanted);
-        assert_int_equal(strstr(fixture->log, row[4]) != NULL, i % 2 == 0);
+        assert_int_equal(strstr(fixture->log, row[4]) != nullptr, i % 2 == 0);
     }
 }
 
@@ -206,10 +206,10 @@ static uint32_t weight_with(struct fixture *fixture, const char *group, const ch
 {
     struct rf_gossip_tag tags[5] = {{"group", group}, {"addr", "h:1"}, {"placement", placement}};
     struct rf_gossip_member node = {.name = "a", .tags = tags, .tags_count = 3};
-    if (replicas != NULL) {
+    if (replicas != nullptr) {
         tags[node.tags_count++] = (struct rf_gossip_tag){"replicas", replicas};
     }
-    if (weight != NULL) {
+    if (weight != nullptr) {
         tags[node.tags_count++] = (struct rf_gossip_tag){"weight", weight};
     }
     const struct rf_gossip_members members = {.count = 1, .items = &node};
@@ -224,17 +224,17 @@ static void the_tags_and_the_placement_decide_the_weight(void **state)
         const char *group, *replicas, *weight;
         uint32_t in_v2, in_crc32, in_nginx;
     } cases[] = {
-        {"web", NULL, NULL, 1000, 10000, 1},
-        {"web", "1000", NULL, 1000, 1000, 1},
-        {"web", "10000", NULL, 1000, 10000, 1},
-        {"web", "70", NULL, 1000, 70, 1},
+        {"web", nullptr, nullptr, 1000, 10000, 1},
+        {"web", "1000", nullptr, 1000, 1000, 1},
+        {"web", "10000", nullptr, 1000, 10000, 1},
+        {"web", "70", nullptr, 1000, 70, 1},
         {"web", "70", "invalid", 1000, 70, 1},
         {"web", "70", "3", 70, 70, 3},
         {"web", "10000", "3", 10000, 10000, 3},
-        {"web", NULL, "3", 1000, 1000, 3},
-        {"web", "0", NULL, 0, 0, 0},
+        {"web", nullptr, "3", 1000, 1000, 3},
+        {"web", "0", nullptr, 0, 0, 0},
         {"web", "0", "3", 0, 0, 0},
-        {RF_REGISTRY_GROUP, "10000", NULL, 10000, 10000, 1},
+        {RF_REGISTRY_GROUP, "10000", nullptr, 10000, 10000, 1},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         const char *group = cases[i].group;
@@ -249,16 +249,16 @@ static void the_tags_and_the_placement_decide_the_weight(void **state)
 static void ignored_replicas_are_logged_once_unless_they_are_a_default(void **state)
 {
     struct fixture *fixture = *state;
-    (void)weight_with(fixture, "web", "v2", NULL, NULL);
-    (void)weight_with(fixture, "web", "v2", "0", NULL);
-    (void)weight_with(fixture, "web", "v2", "1000", NULL);
-    (void)weight_with(fixture, "web", "v2", "10000", NULL);
+    (void)weight_with(fixture, "web", "v2", nullptr, nullptr);
+    (void)weight_with(fixture, "web", "v2", "0", nullptr);
+    (void)weight_with(fixture, "web", "v2", "1000", nullptr);
+    (void)weight_with(fixture, "web", "v2", "10000", nullptr);
     (void)weight_with(fixture, "web", "v2", "70", "70");
-    (void)weight_with(fixture, "web", "crc32", "70", NULL);
-    (void)weight_with(fixture, "web", "nginx", "70", NULL);
+    (void)weight_with(fixture, "web", "crc32", "70", nullptr);
+    (void)weight_with(fixture, "web", "nginx", "70", nullptr);
     assert_string_equal(fixture->log, "");
-    (void)weight_with(fixture, "web", "v2", "70", NULL);
-    (void)weight_with(fixture, "web", "v2", "80", NULL);
+    (void)weight_with(fixture, "web", "v2", "70", nullptr);
+    (void)weight_with(fixture, "web", "v2", "80", nullptr);
     assert_int_equal(fixture->lines_count, 1);
     assert_non_null(strstr(fixture->log, "replicas_ignored id='a' group='web' replicas=70 "));
 }
@@ -275,7 +275,8 @@ static char *notes_after(struct fixture *fixture, struct node node, const char *
     member_table_text(fixture);
     struct rf_catalog *before = fixture->catalog;
     assert_true(apply_nodes(fixture, 0, RF_SOURCE_UPSERT, &members));
-    assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &fixture->catalog, NULL), 0);
+    assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &fixture->catalog, nullptr),
+                     0);
     fixture->log[0] = '\0';
     log_groups(fixture, before, fixture->catalog);
     rf_catalog_free(before);
@@ -321,7 +322,7 @@ static void light_members_and_placements_beside_go_are_logged_once(void **state)
         char *log = notes_after(fixture, steps[i].node, steps[i].tag, steps[i].value);
         assert_ptr_equal(strchr(log, '\n'), strrchr(log, '\n'));
         char *text = strstr(log, " text=");
-        if (text != NULL) {
+        if (text != nullptr) {
             *text = '\0';
         }
         assert_string_equal(log, steps[i].log);
@@ -334,12 +335,12 @@ static void see_checked(struct fixture *fixture, const char *id, char kind)
 {
     const struct rf_gossip_tag tags[] = {{"group", "web"},
                                          {"addr", "h:1"},
-                                         {"replicas", strchr("dD", kind) != NULL ? "0" : "5"},
+                                         {"replicas", strchr("dD", kind) != nullptr ? "0" : "5"},
                                          {"weight", "5"},
                                          {"check", kind < 'a' ? "failed" : "other"}};
     struct rf_gossip_member node = {.name = id, .tags = tags, .tags_count = 5};
-    node.state = strchr("lL", kind) != NULL ? RF_MEMBER_LEAVING : node.state;
-    node.state = strchr("fF", kind) != NULL ? RF_MEMBER_FAILED : node.state;
+    node.state = strchr("lL", kind) != nullptr ? RF_MEMBER_LEAVING : node.state;
+    node.state = strchr("fF", kind) != nullptr ? RF_MEMBER_FAILED : node.state;
     const struct rf_gossip_members members = {.count = 1, .items = &node};
     assert_true(apply_nodes(fixture, 0, RF_SOURCE_UPSERT, &members));
     rf_reconciler_prepare_commit(&fixture->reconciler);
@@ -447,7 +448,7 @@ static void reconciler_follows_a_member_through_its_states(void **state)
     assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:80 10 failed; ");
     a.state = RF_MEMBER_ALIVE;
     a.addr = "10.0.0.1:81";
-    a.replicas = NULL;
+    a.replicas = nullptr;
     see(fixture, a);
     assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:81 1000 alive; ");
     apply(fixture, RF_SOURCE_REMOVE, &a, 1);
@@ -474,11 +475,11 @@ static void reconciler_refuses_invalid_members_and_keeps_the_others(void **state
         {"negative", "web", "h:1", "-1", RF_MEMBER_ALIVE},
         {"letters", "web", "h:1", "abc", RF_MEMBER_ALIVE},
         {"empty", "web", "h:1", "", RF_MEMBER_ALIVE},
-        {"no-addr", "web", NULL, NULL, RF_MEMBER_ALIVE},
-        {"no-group-name", "", "h:1", NULL, RF_MEMBER_ALIVE},
-        {"long", "web", long_addr, NULL, RF_MEMBER_ALIVE},
-        {"bell\a", "web", "h:1", NULL, RF_MEMBER_ALIVE},
-        {"line", "web\nforged line", "h:1", NULL, RF_MEMBER_ALIVE},
+        {"no-addr", "web", nullptr, nullptr, RF_MEMBER_ALIVE},
+        {"no-group-name", "", "h:1", nullptr, RF_MEMBER_ALIVE},
+        {"long", "web", long_addr, nullptr, RF_MEMBER_ALIVE},
+        {"bell\a", "web", "h:1", nullptr, RF_MEMBER_ALIVE},
+        {"line", "web\nforged line", "h:1", nullptr, RF_MEMBER_ALIVE},
     };
     const size_t count = sizeof(out_of_range) / sizeof(out_of_range[0]);
     see(fixture, (struct node){"good", "web", "10.0.0.1:80", "5", RF_MEMBER_ALIVE});
@@ -572,9 +573,9 @@ static void reconciler_resync_removes_who_is_not_on_the_list(void **state)
 
 static const struct rf_group *commit_web(struct fixture *fixture)
 {
-    struct rf_catalog *next = NULL;
-    assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &next, NULL), 0);
-    if (fixture->catalog != NULL) {
+    struct rf_catalog *next = nullptr;
+    assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &next, nullptr), 0);
+    if (fixture->catalog != nullptr) {
         log_groups(fixture, fixture->catalog, next);
     }
     drop_catalog(fixture);
@@ -587,7 +588,7 @@ static void a_member_beyond_a_limit_is_listed_as_soon_as_there_is_room(void **st
     struct fixture *fixture = *state;
     rf_member_table_free(fixture->reconciler.table); /* the budget does not limit v2 */
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32),
-                                         &fixture->reconciler.table, NULL),
+                                         &fixture->reconciler.table, nullptr),
                      0);
     rf_member_table_cache_rings(fixture->reconciler.table,
                                 &(struct rf_ring_cache_config){.size_max = 1 << 20, .wake_fd = -1});
@@ -599,7 +600,7 @@ static void a_member_beyond_a_limit_is_listed_as_soon_as_there_is_room(void **st
     assert_non_null(strstr(fixture->log, "group_too_large group='web' omitted_count=1 "));
     const struct rf_member heavy = {
         .id = "x", .group = "web", .addr = "h:1", .weight = 65535, .has_weight = true};
-    assert_int_equal(rf_reconciler_admit(&fixture->reconciler, &heavy, NULL), RF_ELIMIT);
+    assert_int_equal(rf_reconciler_admit(&fixture->reconciler, &heavy, nullptr), RF_ELIMIT);
     see(fixture, (struct node){"a", "web", "a:1", "65535", RF_MEMBER_LEFT});
     assert_non_null(rf_group_member(commit_web(fixture), rf_slice_text("b")));
     assert_non_null(strstr(fixture->log, "group_fits group='web'"));
@@ -620,9 +621,9 @@ static void a_source_removes_only_its_own_members(void **state)
     see(fixture, (struct node){"b", "web", "b:2", "invalid", RF_MEMBER_ALIVE});
     assert_string_equal(member_table_text(fixture), "web: a a:1 1 alive; web: b b:1 1 alive; ");
 
-    apply_from(fixture, 0, RF_SOURCE_SNAPSHOT, NULL, 0);
+    apply_from(fixture, 0, RF_SOURCE_SNAPSHOT, nullptr, 0);
     assert_string_equal(member_table_text(fixture), "web: b b:1 1 alive; ");
-    apply_from(fixture, 1, RF_SOURCE_SNAPSHOT, NULL, 0);
+    apply_from(fixture, 1, RF_SOURCE_SNAPSHOT, nullptr, 0);
     assert_string_equal(member_table_text(fixture), "");
 }
 
@@ -661,7 +662,7 @@ static struct rf_member report(struct fixture *fixture, uint8_t source,
     assert_true(rf_reconciler_apply(&fixture->reconciler, source, &event));
     rf_record_release(record);
     const struct rf_member *listed = rf_member_table_find(fixture->reconciler.table, "web", "a");
-    return listed != NULL ? *listed : (struct rf_member){.addr = "none"};
+    return listed != nullptr ? *listed : (struct rf_member){.addr = "none"};
 }
 
 /* Applies an upsert, and returns how many of its records the catalog does not share. */
@@ -672,8 +673,8 @@ static size_t count_derived(struct fixture *fixture, const struct rf_member *con
         .kind = RF_SOURCE_UPSERT, .members = records, .count = count};
     assert_true(rf_reconciler_apply(&fixture->reconciler, 0, &event));
     assert_true(rf_reconciler_prepare_commit(&fixture->reconciler));
-    struct rf_catalog *catalog = NULL;
-    assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &catalog, NULL), 0);
+    struct rf_catalog *catalog = nullptr;
+    assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &catalog, nullptr), 0);
     const struct rf_group *group = rf_catalog_group(catalog, "web", 3);
     assert_int_equal(group->spec.placement, RF_PLACEMENT_V2);
     size_t derived_count = 0;
@@ -692,7 +693,8 @@ static void the_catalog_shares_the_records_that_nothing_changes(void **state)
     rf_member_table_free(fixture->reconciler.table);
     fixture->reconciler.default_spec = RF_PLACEMENT_SPEC(RF_PLACEMENT_V2);
     assert_int_equal(
-        rf_member_table_new(fixture->reconciler.default_spec, &fixture->reconciler.table, NULL), 0);
+        rf_member_table_new(fixture->reconciler.default_spec, &fixture->reconciler.table, nullptr),
+        0);
     struct rf_member members[] = {{.id = "a"},
                                   {.id = "b", .has_weight = true, .meta = "zone=a\n"},
                                   {.id = "c", .is_unhealthy = true, .output = "refused"}};
@@ -781,9 +783,9 @@ static void admission_changes_nothing(void **state)
 {
     struct fixture *fixture = *state;
     struct rf_member reported = {.id = "a", .group = "web", .addr = "h:1", .placement = "unknown"};
-    assert_int_equal(rf_reconciler_admit(&fixture->reconciler, &reported, NULL), 0);
+    assert_int_equal(rf_reconciler_admit(&fixture->reconciler, &reported, nullptr), 0);
     reported.meta = "not canonical";
-    assert_int_equal(rf_reconciler_admit(&fixture->reconciler, &reported, NULL), -EINVAL);
+    assert_int_equal(rf_reconciler_admit(&fixture->reconciler, &reported, nullptr), -EINVAL);
     assert_int_equal(rf_member_table_members_count(fixture->reconciler.table), 0);
     assert_string_equal(fixture->log, "");
 }
@@ -834,5 +836,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(reconciler_resync_removes_who_is_not_on_the_list, setup,
                                         teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

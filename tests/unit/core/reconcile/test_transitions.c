@@ -34,9 +34,9 @@ static int setup(void **state)
     assert_non_null(fixture);
     fixture->transitions = rf_transitions_new(
         &(struct rf_log){.level_max = RF_LOG_DEBUG, .write = keep_line, .context = fixture});
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &fixture->table, NULL),
-                     0);
-    assert_int_equal(rf_member_table_commit(fixture->table, &fixture->catalog, NULL), 0);
+    assert_int_equal(
+        rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &fixture->table, nullptr), 0);
+    assert_int_equal(rf_member_table_commit(fixture->table, &fixture->catalog, nullptr), 0);
     return 0;
 }
 
@@ -52,9 +52,9 @@ static int teardown(void **state)
 
 static void commit(struct fixture *fixture)
 {
-    struct rf_catalog *next = NULL;
-    assert_int_equal(rf_member_table_commit(fixture->table, &next, NULL), 0);
-    if (next != NULL) {
+    struct rf_catalog *next = nullptr;
+    assert_int_equal(rf_member_table_commit(fixture->table, &next, nullptr), 0);
+    if (next != nullptr) {
         struct rf_catalog_diff diff = rf_catalog_compare(fixture->catalog, next);
         next->exits = rf_transitions_record(fixture->transitions, &diff, ++fixture->now_ns);
         rf_catalog_diff_fini(&diff);
@@ -83,7 +83,7 @@ static struct rf_member member_of(const char *group, enum rf_member_reason reaso
 
 static void put(struct fixture *fixture, struct rf_member member)
 {
-    assert_true(rf_member_table_put(fixture->table, &member, NULL) >= 0);
+    assert_true(rf_member_table_put(fixture->table, &member, nullptr) >= 0);
     commit(fixture);
 }
 
@@ -102,7 +102,7 @@ static uint64_t count_of(const struct fixture *fixture, const char *group,
                          enum rf_member_reason reason)
 {
     const struct rf_group_exits *entry = rf_exits_find(fixture->catalog->exits, group);
-    return entry != NULL ? entry->counts[reason] : 0;
+    return entry != nullptr ? entry->counts[reason] : 0;
 }
 
 static void each_exit_counts_once_and_only_failures_warn(void **state)
@@ -266,5 +266,5 @@ int main(void)
         TEST(groups_without_series_count_together),
         TEST(a_deployment_hides_no_crash_from_the_log),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -30,9 +30,9 @@ struct set {
 
 static struct rf_ring *build(enum rf_placement placement, const struct set *set)
 {
-    struct rf_ring *ring = NULL;
+    struct rf_ring *ring = nullptr;
     if (set->count > 0) {
-        assert_int_equal(rf_ring_build(placement, set->members, set->count, &ring, NULL), 0);
+        assert_int_equal(rf_ring_build(placement, set->members, set->count, &ring, nullptr), 0);
     }
     return ring;
 }
@@ -47,8 +47,9 @@ static void set_make(struct set *set, size_t population, size_t count, uint32_t 
         }
         char *id = set->ids[set->count];
         (void)snprintf(id, ID_SIZE, i % 2 == 0 ? "%zu" : "1%zu", i);
-        set->members[set->count++] = (struct rf_ring_member){
-            id, 1 + (uint32_t)rf_random_below(&random_state, replicas_max), NULL, NULL, NULL};
+        set->members[set->count++] =
+            (struct rf_ring_member){id, 1 + (uint32_t)rf_random_below(&random_state, replicas_max),
+                                    nullptr, nullptr, nullptr};
     }
 }
 
@@ -64,13 +65,14 @@ static void set_change(const struct set *from, struct set *ret_to)
         char *id = ret_to->ids[ret_to->count];
         memcpy(id, from->ids[i], ID_SIZE);
         uint32_t replicas = from->members[i].replicas;
-        ret_to->members[ret_to->count++] =
-            (struct rf_ring_member){id, what == 1 ? replicas + 7 : replicas, NULL, NULL, NULL};
+        ret_to->members[ret_to->count++] = (struct rf_ring_member){
+            id, what == 1 ? replicas + 7 : replicas, nullptr, nullptr, nullptr};
     }
     if (ret_to->count < MEMBERS_MAX && rf_random_below(&random_state, 2) == 0) {
         char *id = ret_to->ids[ret_to->count];
         (void)snprintf(id, ID_SIZE, "new");
-        ret_to->members[ret_to->count++] = (struct rf_ring_member){id, 50, NULL, NULL, NULL};
+        ret_to->members[ret_to->count++] =
+            (struct rf_ring_member){id, 50, nullptr, nullptr, nullptr};
     }
 }
 
@@ -165,11 +167,11 @@ static void check_by_sampling(const struct rf_ring *before, const struct rf_ring
     assert_non_null(hits);
     for (size_t i = 0; i < SAMPLES; i++) {
         uint64_t hash = rf_random_next(&random_state);
-        if (rf_ring_placement(before != NULL ? before : after) == RF_PLACEMENT_CRC32) {
+        if (rf_ring_placement(before != nullptr ? before : after) == RF_PLACEMENT_CRC32) {
             hash = hash >> 32 << 32;
         }
-        uint16_t from = before == NULL ? (uint16_t)RF_RING_NO_SLOT : rf_ring_owner(before, hash);
-        uint16_t to = after == NULL ? (uint16_t)RF_RING_NO_SLOT : rf_ring_owner(after, hash);
+        uint16_t from = before == nullptr ? (uint16_t)RF_RING_NO_SLOT : rf_ring_owner(before, hash);
+        uint16_t to = after == nullptr ? (uint16_t)RF_RING_NO_SLOT : rf_ring_owner(after, hash);
         size_t at = 0;
         while (at < moves_count && (moves[at].from != from || moves[at].to != to)) {
             at++;
@@ -194,7 +196,7 @@ static void check_pair(enum rf_placement placement, const struct set *old_set,
     struct reference new_reference = reference_new(placement, new_set->members, new_set->count);
     struct rf_ring_move *moves;
     size_t count;
-    assert_int_equal(rf_ring_diff(before, after, &moves, &count, NULL), 0);
+    assert_int_equal(rf_ring_diff(before, after, &moves, &count, nullptr), 0);
     check_exactly(before, after, moves, count, &old_reference, &new_reference);
     check_by_sampling(before, after, moves, count);
     free(moves);
@@ -235,10 +237,11 @@ static void ring_shares_sum_up_to_the_circle_and_are_what_moves_to_nobody(void *
         }
         struct rf_ring_move *moves;
         size_t count;
-        assert_int_equal(rf_ring_diff(ring, NULL, &moves, &count, NULL), 0);
+        assert_int_equal(rf_ring_diff(ring, nullptr, &moves, &count, nullptr), 0);
         for (size_t slot = 0; slot < set.count; slot++) {
             sum += shares[slot];
-            assert_true(positions_of(ring, NULL, moves, count, set.ids[slot], "") == shares[slot]);
+            assert_true(positions_of(ring, nullptr, moves, count, set.ids[slot], "") ==
+                        shares[slot]);
         }
         assert_true(sum == RF_RING_POSITIONS);
         free(moves);
@@ -261,10 +264,10 @@ static void ring_diff_of_equal_rings_is_nothing_in_whatever_order_members_came(v
     struct rf_ring *b = build(RF_PLACEMENT_V2, &turned);
     struct rf_ring_move *moves;
     size_t count;
-    assert_int_equal(rf_ring_diff(a, b, &moves, &count, NULL), 0);
+    assert_int_equal(rf_ring_diff(a, b, &moves, &count, nullptr), 0);
     assert_null(moves);
     assert_int_equal(count, 0);
-    assert_int_equal(rf_ring_diff(NULL, NULL, &moves, &count, NULL), 0);
+    assert_int_equal(rf_ring_diff(nullptr, nullptr, &moves, &count, nullptr), 0);
     assert_int_equal(count, 0);
     rf_ring_free(a);
     rf_ring_free(b);
@@ -296,11 +299,11 @@ static void ring_diff_takes_rings_with_a_past(void **state)
     struct set set;
     set_make(&set, MEMBERS_MAX, MEMBERS_MAX, 100);
     struct rf_ring *ring = build(RF_PLACEMENT_V2, &set);
-    struct rf_ring *updated = NULL;
+    struct rf_ring *updated = nullptr;
     const uint16_t removed[] = {3, 17};
-    const struct rf_ring_member added = {"added", 60, NULL, NULL, NULL};
+    const struct rf_ring_member added = {"added", 60, nullptr, nullptr, nullptr};
     uint16_t slot;
-    assert_int_equal(rf_ring_patch(ring, removed, 2, &added, 1, &slot, &updated, NULL), 0);
+    assert_int_equal(rf_ring_patch(ring, removed, 2, &added, 1, &slot, &updated, nullptr), 0);
     struct set after = {.count = 0};
     for (size_t i = 0; i < set.count; i++) {
         if (i != removed[0] && i != removed[1]) {
@@ -311,11 +314,11 @@ static void ring_diff_takes_rings_with_a_past(void **state)
     struct rf_ring *built = build(RF_PLACEMENT_V2, &after);
     struct rf_ring_move *moves;
     size_t count;
-    assert_int_equal(rf_ring_diff(updated, built, &moves, &count, NULL), 0);
+    assert_int_equal(rf_ring_diff(updated, built, &moves, &count, nullptr), 0);
     assert_int_equal(count, 0);
     struct reference old_reference = reference_new(RF_PLACEMENT_V2, set.members, set.count);
     struct reference new_reference = reference_new(RF_PLACEMENT_V2, after.members, after.count);
-    assert_int_equal(rf_ring_diff(ring, updated, &moves, &count, NULL), 0);
+    assert_int_equal(rf_ring_diff(ring, updated, &moves, &count, nullptr), 0);
     check_exactly(ring, updated, moves, count, &old_reference, &new_reference);
     free(moves);
     reference_free(&old_reference);
@@ -354,7 +357,7 @@ static void ring_locate_names_the_point_of_the_owner(void **state)
 int main(void)
 {
     const char *text = getenv("RF_TEST_SEED");
-    uint64_t seed = text != NULL ? strtoull(text, NULL, 0) : 20261125;
+    uint64_t seed = text != nullptr ? strtoull(text, nullptr, 0) : 20261125;
     (void)printf("seed %lu (RF_TEST_SEED)\n", seed);
     random_state = (struct rf_random){.state = seed};
     const struct CMUnitTest tests[] = {
@@ -365,5 +368,5 @@ int main(void)
         cmocka_unit_test(ring_diff_takes_rings_with_a_past),
         cmocka_unit_test(ring_locate_names_the_point_of_the_owner),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -62,7 +62,7 @@ static void draw_exceptions(struct set *set, size_t i)
             rf_disabled_toggle(set->disabled[i], number);
         }
     }
-    set->members[i].disabled_points = set->disabled[i][0] != '\0' ? set->disabled[i] : NULL;
+    set->members[i].disabled_points = set->disabled[i][0] != '\0' ? set->disabled[i] : nullptr;
     assert_true(rf_disabled_is_valid(set->members[i].disabled_points));
     uint64_t positions[PINS];
     const size_t count = below(PINS + 1);
@@ -70,7 +70,7 @@ static void draw_exceptions(struct set *set, size_t i)
         positions[at] = draw_position();
     }
     qsort(positions, count, sizeof(positions[0]), compare_positions);
-    set->members[i].pins = NULL;
+    set->members[i].pins = nullptr;
     for (size_t at = 0, kept = 0; at < count; at++) {
         if (at == 0 || positions[at] != positions[at - 1]) {
             set->members[i].pins = rf_pins_set_last(set->pins[i], kept++, positions[at]);
@@ -85,10 +85,10 @@ static void make_reference(struct set *set)
     reference->points_count = 0;
     for (size_t i = 0; i < set->count; i++) {
         const char *digits = set->members[i].disabled_points;
-        const size_t size = digits != NULL ? strlen(digits) : 0;
+        const size_t size = digits != nullptr ? strlen(digits) : 0;
         for (uint32_t number = 0; number < set->members[i].replicas; number++) {
             const char digit[] = {number / 4 < size ? digits[number / 4] : '0', '\0'};
-            if ((strtoul(digit, NULL, 16) >> number % 4 & 1) == 0) {
+            if ((strtoul(digit, nullptr, 16) >> number % 4 & 1) == 0) {
                 reference->points[reference->points_count++] =
                     (struct reference_point){reference_v2_point(ids[i], number), ids[i]};
             }
@@ -166,7 +166,7 @@ static void check_lookups(const struct set *set, const struct rf_ring *ring)
         if (i % 16 != 0) {
             continue;
         }
-        uint16_t expected[MEMBERS_MAX] = {0}, found[MEMBERS_MAX];
+        uint16_t expected[MEMBERS_MAX] = {}, found[MEMBERS_MAX];
         expect_owners(set, probes[i], set->count, expected);
         assert_int_equal(rf_ring_owners(ring, probes[i], set->count, found), set->count);
         assert_memory_equal(found, expected, set->count * sizeof(found[0]));
@@ -216,9 +216,9 @@ static void check_moves(const struct set *before, const struct rf_ring *old_ring
     for (size_t i = 0; i < count; i++) {
         moved_count += expect_owner(before, probes[i]) != expect_owner(after, probes[i]);
     }
-    struct rf_ring_move *moves = NULL;
+    struct rf_ring_move *moves = nullptr;
     size_t moves_count = 0;
-    assert_int_equal(rf_ring_diff(old_ring, new_ring, &moves, &moves_count, NULL), 0);
+    assert_int_equal(rf_ring_diff(old_ring, new_ring, &moves, &moves_count, nullptr), 0);
     for (size_t slot = 0; slot < before->count; slot++) {
         struct lost lost = {before, after, (uint16_t)slot, .probes = probes, .probes_count = count};
         assert_true(rf_ring_each_lost(old_ring, (uint16_t)slot, new_ring, note_arc, &lost));
@@ -253,16 +253,17 @@ static void every_form_of_a_ring_has_the_owners_and_moves_of_the_definition(void
         make_reference(&before);
         make_reference(&after);
         const struct rf_ring_change all = {.added = before.members, .added_count = before.count};
-        const struct rf_ring_change one = {&slot, 1, &after.members[slot], 1, NULL};
+        const struct rf_ring_change one = {&slot, 1, &after.members[slot], 1, nullptr};
         struct rf_ring *scans[2], *tables[2];
-        assert_int_equal(rf_ring_derive(NULL, &all, &scans[0], NULL), 0);
-        assert_int_equal(rf_ring_derive(scans[0], &one, &scans[1], NULL), 0);
-        assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, all.added, before.count, tables, NULL), 0);
+        assert_int_equal(rf_ring_derive(nullptr, &all, &scans[0], nullptr), 0);
+        assert_int_equal(rf_ring_derive(scans[0], &one, &scans[1], nullptr), 0);
+        assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, all.added, before.count, tables, nullptr),
+                         0);
         int code =
-            rf_ring_patch(tables[0], &slot, 1, one.added, 1, &(uint16_t){0}, &tables[1], NULL);
+            rf_ring_patch(tables[0], &slot, 1, one.added, 1, &(uint16_t){}, &tables[1], nullptr);
         patches_count += code == 0;
         if (code == -EAGAIN) {
-            code = rf_ring_build(RF_PLACEMENT_V2, after.members, after.count, &tables[1], NULL);
+            code = rf_ring_build(RF_PLACEMENT_V2, after.members, after.count, &tables[1], nullptr);
         }
         assert_int_equal(code, 0);
         check_lookups(&before, scans[0]);
@@ -271,7 +272,7 @@ static void every_form_of_a_ring_has_the_owners_and_moves_of_the_definition(void
         check_lookups(&after, tables[1]);
         check_moves(&before, scans[0], &after, tables[1]);
         check_moves(&after, tables[1], &before, scans[0]);
-        assert_int_equal(rf_ring_add_shares(scans[1], NULL), 0);
+        assert_int_equal(rf_ring_add_shares(scans[1], nullptr), 0);
         for (size_t i = 0; i < after.count; i++) {
             assert_true(rf_ring_share(scans[1], (uint16_t)i) ==
                         rf_ring_share(tables[1], (uint16_t)i));
@@ -301,15 +302,15 @@ static void a_batch_carries_no_owner_over_a_change_of_pins(void **state)
     char pins[RF_PIN_DIGITS + 1];
     struct rf_ring *rings[2];
     const struct rf_ring_change all = {.added = members, .added_count = COUNT};
-    assert_int_equal(rf_ring_derive(NULL, &all, &rings[0], NULL), 0);
+    assert_int_equal(rf_ring_derive(nullptr, &all, &rings[0], nullptr), 0);
     members[COUNT - 1].pins = rf_pins_set_last(pins, 0, hash);
-    assert_int_equal(rf_ring_derive(NULL, &all, &rings[1], NULL), 0);
+    assert_int_equal(rf_ring_derive(nullptr, &all, &rings[1], nullptr), 0);
     assert_int_not_equal(rf_ring_owner(rings[0], hash), rf_ring_owner(rings[1], hash));
     for (size_t turn = 0; turn < 4; turn++) {
-        uint64_t digests[RF_RING_PAGES_MAX] = {0};
+        uint64_t digests[RF_RING_PAGES_MAX] = {};
         const uint16_t slot = rf_ring_owner(rings[turn / 2], hash);
         bool is_known = true;
-        rf_ring_confirm_owners(rings[turn / 2], digests, NULL, NULL, NULL, 0);
+        rf_ring_confirm_owners(rings[turn / 2], digests, nullptr, nullptr, nullptr, 0);
         rf_ring_confirm_owners(rings[turn % 2], digests, &hash, &slot, &is_known, 1);
         assert_int_equal(is_known, turn / 2 == turn % 2);
     }
@@ -344,5 +345,5 @@ int main(void)
         cmocka_unit_test(a_batch_carries_no_owner_over_a_change_of_pins),
         cmocka_unit_test(a_set_has_one_spelling_and_never_the_first_point),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

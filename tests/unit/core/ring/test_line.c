@@ -30,7 +30,7 @@ static size_t list_points(const struct rf_ring *ring)
     size_t count = 0;
     for (size_t slot = 0; slot < rf_ring_slots_count(ring); slot++) {
         const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
-        if (member != NULL) {
+        if (member != nullptr) {
             rf_placement_points(rf_ring_placement(ring), rf_ring_member_hash_key(member), 0,
                                 member->replicas, &hashes[count]);
             for (uint32_t i = 0; i < member->replicas; i++) {
@@ -106,17 +106,17 @@ static void check_history(enum rf_placement placement, size_t texts_count)
     for (size_t i = 0; i < POOL; i++) {
         const uint32_t replicas = 1 + (uint32_t)rf_random_below(&random_state, 24);
         members[i] = (struct rf_ring_member){ids[i], i == 0 ? 1 : replicas, ids[i % texts_count],
-                                             NULL, NULL};
+                                             nullptr, nullptr};
     }
-    struct rf_ring *ring = NULL;
-    assert_int_equal(rf_ring_build(placement, members, 1, &ring, NULL), 0);
+    struct rf_ring *ring = nullptr;
+    assert_int_equal(rf_ring_build(placement, members, 1, &ring, nullptr), 0);
     for (int step = 0; step < 120; step++) {
         check_ring(ring, 8);
         const size_t i = 1 + rf_random_below(&random_state, POOL - 1);
         toggle(&ring, &members[i]);
         if (step % 2 == 0) {
             check_ring(ring, 8);
-            ring_change(&ring, NULL, 0, NULL, 0); /* without the overlay */
+            ring_change(&ring, nullptr, 0, nullptr, 0); /* without the overlay */
         }
     }
     rf_ring_free(ring);
@@ -143,10 +143,11 @@ static void a_line_may_have_more_points_than_16_bits_count(void **state)
         rf_placement_points(RF_PLACEMENT_RING_HASH, text, 0, 2, pair);
     }
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        members[i] = (struct rf_ring_member){ids[i], 2, text, NULL, NULL};
+        members[i] = (struct rf_ring_member){ids[i], 2, text, nullptr, nullptr};
     }
-    struct rf_ring *ring = NULL;
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_RING_HASH, members, MEMBERS_MAX, &ring, NULL), 0);
+    struct rf_ring *ring = nullptr;
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_RING_HASH, members, MEMBERS_MAX, &ring, nullptr),
+                     0);
     toggle(&ring, &members[0]);
     struct rf_ring_location location;
     rf_ring_locate(ring, pair[0], &location);
@@ -165,12 +166,12 @@ static void a_point_takes_12_bytes_as_built_and_13_after_changes(void **state)
     for (size_t i = 0; i < COUNT; i++) {
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = 1000};
     }
-    struct rf_ring *ring = NULL;
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, COUNT, &ring, NULL), 0);
+    struct rf_ring *ring = nullptr;
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, COUNT, &ring, nullptr), 0);
     assert_true(rf_ring_size(ring) < 12.2 * (double)rf_ring_points_count(ring));
     for (size_t gone = 0; gone < COUNT / 4; gone++) {
         toggle(&ring, &members[gone]);
-        ring_change(&ring, NULL, 0, NULL, 0);
+        ring_change(&ring, nullptr, 0, nullptr, 0);
         assert_true(rf_ring_size(ring) <= 13 * rf_ring_points_count(ring));
     }
     rf_ring_free(ring);
@@ -183,8 +184,8 @@ static void a_ring_larger_than_the_caches_changes_like_any_other(void **state)
     for (size_t i = 0; i < COUNT; i++) {
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = 65535};
     }
-    struct rf_ring *ring = NULL;
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_CRC32, members, COUNT, &ring, NULL), 0);
+    struct rf_ring *ring = nullptr;
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_CRC32, members, COUNT, &ring, nullptr), 0);
     toggle(&ring, &members[7]);
     rf_ring_check(ring);
     rf_ring_free(ring);
@@ -201,5 +202,5 @@ int main(void)
         cmocka_unit_test(a_point_takes_12_bytes_as_built_and_13_after_changes),
         cmocka_unit_test(a_ring_larger_than_the_caches_changes_like_any_other),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

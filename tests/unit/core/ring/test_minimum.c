@@ -39,22 +39,22 @@ static struct rf_ring *random_ring(size_t count, unsigned traits)
 {
     static char texts[MEMBERS_MAX][2][12];
     static struct rf_ring_member members[MEMBERS_MAX];
-    char disabled[300] = {0};
+    char disabled[300] = {};
     memset(disabled, 'e', sizeof(disabled) - 1); /* three of four points */
     for (size_t i = 0; i < count; i++) {
         /* The order of the ids, which breaks ties, differs from that of the slots. */
         (void)snprintf(texts[i][0], sizeof(texts[i][0]), "%zu", i * 337 % 701);
         (void)snprintf(texts[i][1], sizeof(texts[i][1]), "%u",
                        below(traits & TIES ? count : UINT32_MAX));
-        members[i] =
-            (struct rf_ring_member){texts[i][0], random_points(traits), texts[i][1], NULL, NULL};
+        members[i] = (struct rf_ring_member){texts[i][0], random_points(traits), texts[i][1],
+                                             nullptr, nullptr};
         if ((traits & DISABLED) && i % 3 == 0) {
             members[i].disabled_points = disabled + below(sizeof(disabled) - 1);
         }
     }
-    struct rf_ring *ring = NULL;
+    struct rf_ring *ring = nullptr;
     const struct rf_ring_change all = {.added = members, .added_count = count};
-    assert_int_equal(rf_ring_derive(NULL, &all, &ring, NULL), 0);
+    assert_int_equal(rf_ring_derive(nullptr, &all, &ring, nullptr), 0);
     return ring;
 }
 
@@ -64,7 +64,7 @@ static uint64_t random_position(const struct rf_ring *ring)
     const uint64_t any = rf_random_next(&generator);
     uint64_t anchors[] = {any, any, any & ~RF_V2_SECTOR_SPAN, 0};
     const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)below(ring->slots_count));
-    if (member != NULL) {
+    if (member != nullptr) {
         rf_placement_points(RF_PLACEMENT_V2, member->hash_key, below(member->replicas), 1, anchors);
     }
     const uint64_t anchor = anchors[below(4)];
@@ -107,10 +107,10 @@ static void all_forms_agree_with_ties_weights_disabled_points_and_free_slots(voi
     for (unsigned traits = 0; traits < COMBINATIONS; traits++) {
         for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++) {
             struct rf_ring *ring = random_ring(counts[i], traits);
-            struct rf_ring *smaller = NULL;
+            struct rf_ring *smaller = nullptr;
             const uint16_t slot = (uint16_t)(1 + below(counts[i] - 1));
             const struct rf_ring_change leave = {.removed_slots = &slot, .removed_count = 1};
-            assert_int_equal(rf_ring_derive(ring, &leave, &smaller, NULL), 0);
+            assert_int_equal(rf_ring_derive(ring, &leave, &smaller, nullptr), 0);
             compare_forms(ring);
             rf_ring_free(ring);
             compare_forms(smaller);
@@ -141,5 +141,5 @@ int main(void)
         cmocka_unit_test(all_forms_agree_with_ties_weights_disabled_points_and_free_slots),
         cmocka_unit_test(the_minimum_decides_nearly_all_lookups_without_ties_or_disabled_points),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

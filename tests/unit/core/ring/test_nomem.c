@@ -11,16 +11,16 @@
 #include "core/ring/arcs.h"
 #include "tests/support/failing_alloc.h"
 
-static const struct rf_ring_member members[] = {{"a", 400, NULL, NULL, NULL},
-                                                {"b", 300, NULL, "0c1", "4da10dd61a0116b0"},
-                                                {"c", 20, NULL, NULL, NULL},
-                                                {"d", 20, NULL, NULL, NULL},
-                                                {"e", 20, NULL, NULL, NULL}};
+static const struct rf_ring_member members[] = {{"a", 400, nullptr, nullptr, nullptr},
+                                                {"b", 300, nullptr, "0c1", "4da10dd61a0116b0"},
+                                                {"c", 20, nullptr, nullptr, nullptr},
+                                                {"d", 20, nullptr, nullptr, nullptr},
+                                                {"e", 20, nullptr, nullptr, nullptr}};
 
 static struct rf_ring *build(size_t count)
 {
-    struct rf_ring *ring = NULL;
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, count, &ring, NULL), 0);
+    struct rf_ring *ring = nullptr;
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, count, &ring, nullptr), 0);
     return ring;
 }
 
@@ -30,8 +30,8 @@ static void ring_build_without_memory_says_so_and_leaves_nothing(void **state)
     int code = -ENOMEM;
     size_t failures = 0;
     for (; code != 0; failures++) {
-        struct rf_ring *ring = NULL;
-        struct rf_error err = {0};
+        struct rf_ring *ring = nullptr;
+        struct rf_error err = {};
         failing_alloc_in = failures + 1;
         code = rf_ring_build(RF_PLACEMENT_V2, members, 5, &ring, &err);
         if (code == 0) {
@@ -54,9 +54,9 @@ static size_t fail_update(const uint16_t *removed, size_t removed_count,
     struct rf_ring *ring = build(4);
     size_t failures = 0;
     for (;; failures++) {
-        struct rf_ring *next = NULL;
+        struct rf_ring *next = nullptr;
         uint16_t slot;
-        struct rf_error err = {0};
+        struct rf_error err = {};
         failing_alloc_in = failures + 1;
         int code =
             rf_ring_patch(ring, removed, removed_count, added, added_count, &slot, &next, &err);
@@ -91,9 +91,9 @@ static void ring_diff_without_memory_says_so_and_leaves_nothing(void **state)
     struct rf_ring *after = build(5);
     size_t failures = 0;
     for (;; failures++) {
-        struct rf_ring_move *moves = NULL;
+        struct rf_ring_move *moves = nullptr;
         size_t count = 12345;
-        struct rf_error err = {0};
+        struct rf_error err = {};
         failing_alloc_in = failures + 1;
         if (rf_ring_diff(before, after, &moves, &count, &err) == 0) {
             failing_alloc_in = 0;
@@ -117,5 +117,5 @@ int main(void)
         cmocka_unit_test(ring_patch_without_memory_says_so_and_leaves_nothing),
         cmocka_unit_test(ring_diff_without_memory_says_so_and_leaves_nothing),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

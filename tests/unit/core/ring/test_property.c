@@ -64,8 +64,8 @@ static void set_add_random(struct set *set, size_t number, uint32_t replicas_max
 
 static struct rf_ring *build(enum rf_placement placement, const struct set *set)
 {
-    struct rf_ring *ring = NULL;
-    struct rf_error err = {0};
+    struct rf_ring *ring = nullptr;
+    struct rf_error err = {};
     int code = rf_ring_build(placement, set->members, set->count, &ring, &err);
     if (code != 0) {
         fail_msg("build: %s", err.text);
@@ -397,15 +397,16 @@ static void ring_of_any_history_equals_the_ring_built_at_once(void **state)
         for (size_t i = 0; i < POOL; i++) {
             set_add_random(&history.pool, i, 120);
         }
-        struct rf_ring *ring = NULL;
+        struct rf_ring *ring = nullptr;
         history.is_in[0] = true;
         assert_int_equal(
-            rf_ring_build((enum rf_placement)placement, history.pool.members, 1, &ring, NULL), 0);
+            rf_ring_build((enum rf_placement)placement, history.pool.members, 1, &ring, nullptr),
+            0);
         for (int step = 0; step < 400; step++) {
             /* Mostly one member, the way of a cluster; now and then many. */
             ring = history_step(&history, ring, step % 10 == 0 ? AT_ONCE : 1);
             if (step % 3 == 0) {
-                ring_change(&ring, NULL, 0, NULL, 0); /* without the overlay */
+                ring_change(&ring, nullptr, 0, nullptr, 0); /* without the overlay */
             }
             history_check(&history, ring);
         }
@@ -422,18 +423,18 @@ static void ring_change_moves_keys_only_to_or_from_the_changed_member(void **sta
         for (size_t i = 0; i < 51; i++) {
             set_add_random(&set, i, 300);
         }
-        struct rf_ring *before = NULL;
-        struct rf_ring *after = NULL;
-        struct rf_ring *again = NULL;
+        struct rf_ring *before = nullptr;
+        struct rf_ring *after = nullptr;
+        struct rf_ring *again = nullptr;
         uint16_t slot;
         assert_int_equal(
-            rf_ring_build((enum rf_placement)placement, set.members, 50, &before, NULL), 0);
-        assert_int_equal(rf_ring_patch(before, NULL, 0, &set.members[50], 1, &slot, &after, NULL),
-                         0);
+            rf_ring_build((enum rf_placement)placement, set.members, 50, &before, nullptr), 0);
+        assert_int_equal(
+            rf_ring_patch(before, nullptr, 0, &set.members[50], 1, &slot, &after, nullptr), 0);
         rf_ring_free(before); /* so that `after` can be patched */
         assert_int_equal(
-            rf_ring_build((enum rf_placement)placement, set.members, 50, &before, NULL), 0);
-        assert_int_equal(rf_ring_patch(after, &slot, 1, NULL, 0, NULL, &again, NULL), 0);
+            rf_ring_build((enum rf_placement)placement, set.members, 50, &before, nullptr), 0);
+        assert_int_equal(rf_ring_patch(after, &slot, 1, nullptr, 0, nullptr, &again, nullptr), 0);
         size_t moved = 0;
         size_t kept = 0;
         for (int key = 0; key < 200000; key++) {
@@ -471,7 +472,7 @@ static void ring_shares_are_in_proportion_to_weights(void **state)
         weights_sum += weights[i];
     }
     struct rf_ring *ring = build(RF_PLACEMENT_V2, &set);
-    size_t keys_of[MEMBERS] = {0};
+    size_t keys_of[MEMBERS] = {};
     for (int key = 0; key < KEYS; key++) {
         keys_of[rf_ring_owner(ring, rf_random_next(&random_state))]++;
     }
@@ -487,7 +488,7 @@ static void ring_shares_are_in_proportion_to_weights(void **state)
 int main(void)
 {
     const char *text = getenv("RF_TEST_SEED");
-    uint64_t seed = text != NULL ? strtoull(text, NULL, 0) : 20240607;
+    uint64_t seed = text != nullptr ? strtoull(text, nullptr, 0) : 20240607;
     (void)printf("seed %lu (RF_TEST_SEED)\n", seed);
     random_state = (struct rf_random){.state = seed};
     const struct CMUnitTest tests[] = {
@@ -500,5 +501,5 @@ int main(void)
         cmocka_unit_test(ring_change_moves_keys_only_to_or_from_the_changed_member),
         cmocka_unit_test(ring_shares_are_in_proportion_to_weights),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

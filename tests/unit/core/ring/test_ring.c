@@ -22,8 +22,8 @@
 static struct rf_ring *build(enum rf_placement placement, const struct rf_ring_member *members,
                              size_t count)
 {
-    struct rf_ring *ring = NULL;
-    struct rf_error err = {0};
+    struct rf_ring *ring = nullptr;
+    struct rf_error err = {};
     if (rf_ring_build(placement, members, count, &ring, &err) != 0) {
         fail_msg("%s", err.text);
     }
@@ -39,7 +39,7 @@ static const char *owner(const struct rf_ring *ring, uint64_t hash)
 static void ring_of_one_point_owns_the_entire_circle(void **state)
 {
     (void)state;
-    static const struct rf_ring_member member = {"only", 1, NULL, NULL, NULL};
+    static const struct rf_ring_member member = {"only", 1, nullptr, nullptr, nullptr};
     struct rf_ring *ring = build(RF_PLACEMENT_V2, &member, 1);
     uint64_t point;
     rf_placement_points(RF_PLACEMENT_V2, "only", 0, 1, &point);
@@ -59,13 +59,14 @@ static void ring_of_one_point_owns_the_entire_circle(void **state)
 static void ring_owner_wraps_behind_the_last_point(void **state)
 {
     (void)state;
-    static const struct rf_ring_member members[] = {
-        {"a", 50, NULL, NULL, NULL}, {"b", 50, NULL, NULL, NULL}, {"c", 50, NULL, NULL, NULL}};
+    static const struct rf_ring_member members[] = {{"a", 50, nullptr, nullptr, nullptr},
+                                                    {"b", 50, nullptr, nullptr, nullptr},
+                                                    {"c", 50, nullptr, nullptr, nullptr}};
     for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         struct rf_ring *ring = build((enum rf_placement)placement, members, 3);
         uint64_t first = UINT64_MAX;
         uint64_t last = 0;
-        const char *first_id = NULL;
+        const char *first_id = nullptr;
         for (size_t i = 0; i < 3; i++) {
             uint64_t points[50];
             rf_placement_points((enum rf_placement)placement, members[i].id, 0, 50, points);
@@ -87,8 +88,9 @@ static void ring_owner_wraps_behind_the_last_point(void **state)
 static void ring_batch_of_any_size_writes_exactly_its_slots(void **state)
 {
     (void)state;
-    static const struct rf_ring_member members[] = {
-        {"a", 500, NULL, NULL, NULL}, {"b", 500, NULL, NULL, NULL}, {"c", 500, NULL, NULL, NULL}};
+    static const struct rf_ring_member members[] = {{"a", 500, nullptr, nullptr, nullptr},
+                                                    {"b", 500, nullptr, nullptr, nullptr},
+                                                    {"c", 500, nullptr, nullptr, nullptr}};
     struct rf_ring *ring = build(RF_PLACEMENT_V2, members, 3);
     enum { MAX = 300, UNTOUCHED = 777 };
     uint64_t hashes[MAX];
@@ -113,7 +115,7 @@ static void ring_batch_of_any_size_writes_exactly_its_slots(void **state)
 static void ring_form_can_be_forced_to_what_the_cpu_has(void **state)
 {
     (void)state;
-    static const struct rf_ring_member member = {"a", 10, NULL, NULL, NULL};
+    static const struct rf_ring_member member = {"a", 10, nullptr, nullptr, nullptr};
     struct rf_ring *ring = build(RF_PLACEMENT_V2, &member, 1);
     assert_int_equal(rf_ring_form(ring), rf_ring_form_best());
     assert_true(rf_ring_force_form(ring, RF_RING_SCALAR));
@@ -192,10 +194,10 @@ static void check_ties_at(uint32_t crc)
     /* An update keeps the order among them: the first goes, and comes back in another slot. */
     const uint16_t removed[] = {TIED - 1, 0};
     uint64_t hash = (uint64_t)(uint32_t)~crc << 32;
-    ring_change(&ring, removed, 2, NULL, 0);
+    ring_change(&ring, removed, 2, nullptr, 0);
     assert_string_equal(owner(ring, hash), ids[1]);
     rf_ring_check(ring);
-    ring_change(&ring, NULL, 0, &members[TIED - 1], 1);
+    ring_change(&ring, nullptr, 0, &members[TIED - 1], 1);
     assert_string_equal(owner(ring, hash), ids[0]);
     rf_ring_check(ring);
     rf_ring_free(ring);
@@ -214,17 +216,18 @@ static void ring_of_equal_points_gives_them_to_the_smallest_id(void **state)
 static void ring_patch_keeps_slots_and_reuses_free_ones(void **state)
 {
     (void)state;
-    static const struct rf_ring_member members[] = {{"a", 1000, NULL, NULL, NULL},
-                                                    {"b", 50, NULL, NULL, NULL},
-                                                    {"c", 1000, NULL, NULL, NULL},
-                                                    {"d", 50, NULL, NULL, NULL}};
-    static const struct rf_ring_member added[] = {
-        {"e", 60, NULL, NULL, NULL}, {"b", 20, NULL, NULL, NULL}, {"f", 10, NULL, NULL, NULL}};
+    static const struct rf_ring_member members[] = {{"a", 1000, nullptr, nullptr, nullptr},
+                                                    {"b", 50, nullptr, nullptr, nullptr},
+                                                    {"c", 1000, nullptr, nullptr, nullptr},
+                                                    {"d", 50, nullptr, nullptr, nullptr}};
+    static const struct rf_ring_member added[] = {{"e", 60, nullptr, nullptr, nullptr},
+                                                  {"b", 20, nullptr, nullptr, nullptr},
+                                                  {"f", 10, nullptr, nullptr, nullptr}};
     struct rf_ring *ring = build(RF_PLACEMENT_V2, members, 4);
     static const uint16_t removed[] = {1};
     uint16_t slots[3];
-    struct rf_ring *next = NULL;
-    assert_int_equal(rf_ring_patch(ring, removed, 1, added, 3, slots, &next, NULL), 0);
+    struct rf_ring *next = nullptr;
+    assert_int_equal(rf_ring_patch(ring, removed, 1, added, 3, slots, &next, nullptr), 0);
     rf_ring_check(next);
     assert_int_equal(slots[0], 1);
     assert_int_equal(slots[1], 4);
@@ -236,8 +239,8 @@ static void ring_patch_keeps_slots_and_reuses_free_ones(void **state)
     rf_ring_free(ring);
 
     static const uint16_t gone[] = {5, 1, 4};
-    struct rf_ring *last = NULL;
-    assert_int_equal(rf_ring_patch(next, gone, 3, NULL, 0, NULL, &last, NULL), 0);
+    struct rf_ring *last = nullptr;
+    assert_int_equal(rf_ring_patch(next, gone, 3, nullptr, 0, nullptr, &last, nullptr), 0);
     rf_ring_check(last);
     assert_int_equal(rf_ring_slots_count(last), 4);
     assert_int_equal(rf_ring_members_count(last), 3);
@@ -250,11 +253,11 @@ static void ring_patch_keeps_slots_and_reuses_free_ones(void **state)
 static void ring_patch_without_change_is_a_copy(void **state)
 {
     (void)state;
-    static const struct rf_ring_member members[] = {{"a", 100, NULL, NULL, NULL},
-                                                    {"b", 100, NULL, NULL, NULL}};
+    static const struct rf_ring_member members[] = {{"a", 100, nullptr, nullptr, nullptr},
+                                                    {"b", 100, nullptr, nullptr, nullptr}};
     struct rf_ring *ring = build(RF_PLACEMENT_V2, members, 2);
-    struct rf_ring *next = NULL;
-    assert_int_equal(rf_ring_patch(ring, NULL, 0, NULL, 0, NULL, &next, NULL), 0);
+    struct rf_ring *next = nullptr;
+    assert_int_equal(rf_ring_patch(ring, nullptr, 0, nullptr, 0, nullptr, &next, nullptr), 0);
     rf_ring_check(next);
     assert_int_equal(rf_ring_size(next), rf_ring_size(ring));
     rf_ring_free(next);
@@ -277,7 +280,7 @@ static void ring_stays_small_and_right_as_it_grows_and_shrinks(void **state)
         const bool is_growing = step < MEMBERS;
         const uint16_t slot = is_growing ? 0 : ring_slot_of(ring, ids[2 * MEMBERS - 1 - step]);
         ring_change(&ring, &slot, !is_growing, &members[step % MEMBERS], is_growing);
-        ring_change(&ring, NULL, 0, NULL, 0);
+        ring_change(&ring, nullptr, 0, nullptr, 0);
         rf_ring_check(ring);
         /* 13 bytes a point, and what the members take. */
         assert_true(rf_ring_size(ring) <=
@@ -292,29 +295,33 @@ static void a_patch_shares_the_lines_and_leaves_older_versions_as_they_were(void
 {
     (void)state;
     enum { KEYS = 20000 };
-    static const struct rf_ring_member many[] = {{"a", 30000, NULL, NULL, NULL},
-                                                 {"b", 30000, NULL, NULL, NULL},
-                                                 {"c", 2000, NULL, NULL, NULL},
-                                                 {"d", 2000, NULL, NULL, NULL}};
+    static const struct rf_ring_member many[] = {{"a", 30000, nullptr, nullptr, nullptr},
+                                                 {"b", 30000, nullptr, nullptr, nullptr},
+                                                 {"c", 2000, nullptr, nullptr, nullptr},
+                                                 {"d", 2000, nullptr, nullptr, nullptr}};
     static const uint16_t removed[] = {2, 3};
     static uint16_t owners[2][KEYS];
     struct rf_ring *rings[4] = {build(RF_PLACEMENT_V2, many, COUNT(many))};
     for (uint64_t i = 0; i < KEYS; i++) {
         owners[0][i] = rf_ring_owner(rings[0], UINT64_MAX / KEYS * i);
     }
-    assert_int_equal(rf_ring_patch(rings[0], removed, 1, NULL, 0, NULL, &rings[1], NULL), 0);
+    assert_int_equal(rf_ring_patch(rings[0], removed, 1, nullptr, 0, nullptr, &rings[1], nullptr),
+                     0);
     assert_true(rf_ring_has_overlay(rings[1]));
     assert_false(rf_ring_can_patch(rings[1]));
-    assert_int_equal(rf_ring_patch(rings[1], NULL, 0, NULL, 0, NULL, &rings[2], NULL), -EAGAIN);
+    assert_int_equal(rf_ring_patch(rings[1], nullptr, 0, nullptr, 0, nullptr, &rings[2], nullptr),
+                     -EAGAIN);
     for (uint64_t i = 0; i < KEYS; i++) {
         owners[1][i] = rf_ring_owner(rings[1], UINT64_MAX / KEYS * i);
         assert_int_equal(rf_ring_owner(rings[0], UINT64_MAX / KEYS * i), owners[0][i]);
         assert_true(owners[0][i] == 2 ? owners[1][i] != 2 : owners[1][i] == owners[0][i]);
     }
     rf_ring_free(rings[0]);
-    assert_int_equal(rf_ring_patch(rings[1], NULL, 0, NULL, 0, NULL, &rings[2], NULL), 0);
+    assert_int_equal(rf_ring_patch(rings[1], nullptr, 0, nullptr, 0, nullptr, &rings[2], nullptr),
+                     0);
     assert_false(rf_ring_has_overlay(rings[2]));
-    assert_int_equal(rf_ring_patch(rings[2], removed + 1, 1, NULL, 0, NULL, &rings[3], NULL), 0);
+    assert_int_equal(
+        rf_ring_patch(rings[2], removed + 1, 1, nullptr, 0, nullptr, &rings[3], nullptr), 0);
     for (size_t version = 1; version < 4; version++) {
         rf_ring_check(rings[version]);
         for (uint64_t i = 0; version < 3 && i < KEYS; i++) {
@@ -331,8 +338,8 @@ static void a_patch_shares_the_lines_and_leaves_older_versions_as_they_were(void
 static void ring_refuses_what_is_out_of_range(void **state)
 {
     (void)state;
-    struct rf_ring *ring = NULL;
-    struct rf_error err = {0};
+    struct rf_ring *ring = nullptr;
+    struct rf_error err = {};
     struct rf_ring_member member = {.id = "a", .replicas = 0};
     assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, &member, 1, &ring, &err), -ERANGE);
     assert_string_equal(err.text, "member 'a': 0 replicas, allowed are 1..67108");
@@ -352,18 +359,18 @@ static void ring_refuses_what_is_out_of_range(void **state)
     assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, 1025, &ring, &err), -ERANGE);
     assert_string_equal(err.text, "ring of 67173375 points: allowed are 1..67108864");
     const struct rf_ring_change too_many = {.added = members, .added_count = 1563};
-    assert_int_equal(rf_ring_derive(NULL, &too_many, &ring, &err), -ERANGE);
+    assert_int_equal(rf_ring_derive(nullptr, &too_many, &ring, &err), -ERANGE);
     assert_string_equal(err.text, "ring of 100032 layers: allowed are 1..100000");
     assert_null(ring);
 
-    static const struct rf_ring_member first = {"first", 1, NULL, NULL, NULL};
+    static const struct rf_ring_member first = {"first", 1, nullptr, nullptr, nullptr};
     struct rf_ring *one = build(RF_PLACEMENT_V2, &first, 1);
     uint16_t *slots = calloc(RF_RING_SLOTS_MAX, sizeof(slots[0]));
     assert_non_null(slots);
-    assert_int_equal(rf_ring_patch(one, NULL, 0, members, RF_RING_SLOTS_MAX, slots, &ring, &err),
+    assert_int_equal(rf_ring_patch(one, nullptr, 0, members, RF_RING_SLOTS_MAX, slots, &ring, &err),
                      -ERANGE);
-    assert_int_equal(rf_ring_patch(one, NULL, 0, members, 1025, slots, &ring, &err), -ERANGE);
-    assert_int_equal(rf_ring_patch(one, NULL, 0, &member, 1, slots, &ring, &err), -ERANGE);
+    assert_int_equal(rf_ring_patch(one, nullptr, 0, members, 1025, slots, &ring, &err), -ERANGE);
+    assert_int_equal(rf_ring_patch(one, nullptr, 0, &member, 1, slots, &ring, &err), -ERANGE);
     assert_null(ring);
     rf_ring_free(one);
     free(slots);
@@ -382,11 +389,11 @@ static void a_patch_changes_a_bounded_number_of_points(void **state)
         (void)snprintf(ids[i], sizeof(ids[i]), "m%zu", i);
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = RF_REPLICAS_MAX};
     }
-    struct rf_ring *ring = NULL;
-    struct rf_ring *next = NULL;
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_CRC32, members, MEMBERS, &ring, NULL), 0);
-    assert_int_equal(rf_ring_patch(ring, removed, 5, NULL, 0, NULL, &next, NULL), -EAGAIN);
-    assert_int_equal(rf_ring_patch(ring, removed, 4, NULL, 0, NULL, &next, NULL), 0);
+    struct rf_ring *ring = nullptr;
+    struct rf_ring *next = nullptr;
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_CRC32, members, MEMBERS, &ring, nullptr), 0);
+    assert_int_equal(rf_ring_patch(ring, removed, 5, nullptr, 0, nullptr, &next, nullptr), -EAGAIN);
+    assert_int_equal(rf_ring_patch(ring, removed, 4, nullptr, 0, nullptr, &next, nullptr), 0);
     rf_ring_free(ring);
     rf_ring_free(next);
 }
@@ -394,29 +401,30 @@ static void a_patch_changes_a_bounded_number_of_points(void **state)
 static void ring_refuses_one_id_twice(void **state)
 {
     (void)state;
-    static const struct rf_ring_member members[] = {
-        {"a", 1000, NULL, NULL, NULL}, {"b", 1000, NULL, NULL, NULL}, {"a", 3, NULL, NULL, NULL}};
-    struct rf_ring *ring = NULL;
-    struct rf_error err = {0};
+    static const struct rf_ring_member members[] = {{"a", 1000, nullptr, nullptr, nullptr},
+                                                    {"b", 1000, nullptr, nullptr, nullptr},
+                                                    {"a", 3, nullptr, nullptr, nullptr}};
+    struct rf_ring *ring = nullptr;
+    struct rf_error err = {};
     assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, 3, &ring, &err), -EEXIST);
     assert_string_equal(err.text, "duplicate member 'a': ids must be unique in a ring");
     assert_int_equal(rf_ring_build(RF_PLACEMENT_CRC32, members, 3, &ring, &err), -EEXIST);
     assert_null(ring);
 
     struct rf_ring *two = build(RF_PLACEMENT_V2, members, 2);
-    static const struct rf_ring_member twins[] = {{"c", 3, NULL, NULL, NULL},
-                                                  {"c", 5, NULL, NULL, NULL}};
-    static const struct rf_ring_member heavy = {"a", 5000, NULL, NULL, NULL};
+    static const struct rf_ring_member twins[] = {{"c", 3, nullptr, nullptr, nullptr},
+                                                  {"c", 5, nullptr, nullptr, nullptr}};
+    static const struct rf_ring_member heavy = {"a", 5000, nullptr, nullptr, nullptr};
     uint16_t slots[2];
     /* One is there already; both come at once; one that needs a rebuild. */
-    assert_int_equal(rf_ring_patch(two, NULL, 0, &members[2], 1, slots, &ring, &err), -EEXIST);
-    assert_int_equal(rf_ring_patch(two, NULL, 0, twins, 2, slots, &ring, &err), -EEXIST);
+    assert_int_equal(rf_ring_patch(two, nullptr, 0, &members[2], 1, slots, &ring, &err), -EEXIST);
+    assert_int_equal(rf_ring_patch(two, nullptr, 0, twins, 2, slots, &ring, &err), -EEXIST);
     assert_string_equal(err.text, "duplicate member 'c': ids must be unique in a ring");
-    assert_int_equal(rf_ring_patch(two, NULL, 0, &heavy, 1, slots, &ring, &err), -EAGAIN);
+    assert_int_equal(rf_ring_patch(two, nullptr, 0, &heavy, 1, slots, &ring, &err), -EAGAIN);
     assert_null(ring);
     rf_ring_check(two);
     rf_ring_free(two);
-    rf_ring_free(NULL);
+    rf_ring_free(nullptr);
 }
 
 static void owners_cost_far_less_than_the_ring_whatever_the_weights(void **state)
@@ -430,7 +438,7 @@ static void owners_cost_far_less_than_the_ring_whatever_the_weights(void **state
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = i < HEAVY ? 65535 : 1};
     }
     struct rf_ring *ring;
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, COUNT, &ring, NULL), 0);
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, COUNT, &ring, nullptr), 0);
     for (size_t count = 1; count <= COUNT; count++) {
         uint16_t slots[COUNT];
         size_t work = 0;
@@ -457,5 +465,5 @@ int main(void)
         cmocka_unit_test(ring_refuses_one_id_twice),
         cmocka_unit_test(owners_cost_far_less_than_the_ring_whatever_the_weights),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

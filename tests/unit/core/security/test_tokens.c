@@ -20,7 +20,7 @@
 static struct rf_tokens *parse(const char *text)
 {
     struct rf_tokens *tokens;
-    assert_int_equal(rf_tokens_parse(rf_slice_text(text), &tokens, NULL), 0);
+    assert_int_equal(rf_tokens_parse(rf_slice_text(text), &tokens, nullptr), 0);
     return tokens;
 }
 
@@ -115,7 +115,7 @@ static void an_error_names_the_line_and_never_a_token(void **state)
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct rf_tokens *tokens;
-        struct rf_error err = {0};
+        struct rf_error err = {};
         assert_int_equal(rf_tokens_parse(rf_slice_text(cases[i][0]), &tokens, &err), -EINVAL);
         assert_memory_equal(err.text, cases[i][1], strlen(cases[i][1]));
         assert_null(strstr(err.text, "0123456789"));
@@ -148,16 +148,16 @@ static void a_token_file_has_one_token_and_is_not_empty(void **state)
     assert_int_equal(close(mkstemp(path)), 0);
     const char *const wrong[] = {"", " \r\n", "a b", "a\nb", "-----BEGIN CERTIFICATE-----"};
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
-        assert_int_equal(rf_secret_file_replace(path, rf_slice_text(wrong[i]), NULL), 0);
-        assert_int_equal(rf_token_read(path, token, NULL), -EINVAL);
+        assert_int_equal(rf_secret_file_replace(path, rf_slice_text(wrong[i]), nullptr), 0);
+        assert_int_equal(rf_token_read(path, token, nullptr), -EINVAL);
     }
-    assert_int_equal(rf_secret_file_replace(path, rf_slice_text(" " SECRET "\r\n"), NULL), 0);
-    assert_int_equal(rf_token_read(path, token, NULL), 0);
+    assert_int_equal(rf_secret_file_replace(path, rf_slice_text(" " SECRET "\r\n"), nullptr), 0);
+    assert_int_equal(rf_token_read(path, token, nullptr), 0);
     assert_string_equal(token, SECRET);
-    assert_int_equal(rf_secret_file_create(path, 0600, rf_slice_text("a"), NULL), -EEXIST);
+    assert_int_equal(rf_secret_file_create(path, 0600, rf_slice_text("a"), nullptr), -EEXIST);
     assert_int_equal(unlink(path), 0);
-    assert_int_equal(rf_token_read(path, token, NULL), -ENOENT);
-    assert_int_equal(rf_token_read("/tmp", token, NULL), -EINVAL);
+    assert_int_equal(rf_token_read(path, token, nullptr), -ENOENT);
+    assert_int_equal(rf_token_read("/tmp", token, nullptr), -EINVAL);
 }
 
 int main(void)
@@ -170,5 +170,5 @@ int main(void)
         cmocka_unit_test(each_of_many_tokens_is_found),
         cmocka_unit_test(a_token_file_has_one_token_and_is_not_empty),
     };
-    return cmocka_run_group_tests_name("tokens", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("tokens", tests, nullptr, nullptr);
 }

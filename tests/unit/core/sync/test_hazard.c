@@ -228,7 +228,7 @@ static void forbidden_later(void)
     struct rf_hazard_record *line = rf_hazard_record_acquire(&hazard);
     const bool was_fenced = hazard.is_fenced; /* the thread sanitizer's build */
     struct rf_hazard_value *seen = rf_hazard_enter(&hazard, line);
-    expect(seen != NULL);
+    expect(seen != nullptr);
     forbid_membarrier();
     rf_hazard_publish(&hazard, make_value(1));
     expect(hazard.is_fenced);
@@ -303,5 +303,5 @@ int main(void)
         cmocka_unit_test_setup(values_seen_without_a_fence_are_kept_when_membarrier_goes_away,
                                start),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

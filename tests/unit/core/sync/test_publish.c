@@ -24,7 +24,7 @@ static int live_count;
 static void free_value(struct rf_published *published)
 {
     struct value *value = (struct value *)published;
-    if (value->freed != NULL) {
+    if (value->freed != nullptr) {
         *value->freed = true;
     }
     live_count--;
@@ -64,13 +64,13 @@ static void readers_see_the_value_published_last(void **state)
     (void)state;
     struct rf_publisher publisher;
     struct rf_reader reader;
-    rf_publisher_init(&publisher, make_value(1, NULL));
+    rf_publisher_init(&publisher, make_value(1, nullptr));
     assert_int_equal(rf_reader_init(&reader, &publisher), 0);
     for (int number = 1; number < 10; number++) {
         assert_int_equal(number_of(rf_reader_enter(&reader)), number);
         rf_reader_leave(&reader);
         assert_int_equal(number_of(rf_publisher_current(&publisher)), number);
-        rf_publish(&publisher, make_value(number + 1, NULL));
+        rf_publish(&publisher, make_value(number + 1, nullptr));
     }
     rf_reader_fini(&reader);
     rf_publisher_fini(&publisher);
@@ -85,7 +85,7 @@ static void a_value_without_readers_is_freed_by_the_next_reclaim(void **state)
     rf_publisher_init(&publisher, make_value(1, &freed));
     assert_false(rf_publisher_reclaim(&publisher));
     assert_false(freed);
-    rf_publish(&publisher, make_value(2, NULL));
+    rf_publish(&publisher, make_value(2, nullptr));
     assert_false(freed); /* publishing never frees */
     assert_int_equal(publisher.retired_count, 1);
     assert_false(rf_publisher_reclaim(&publisher));
@@ -106,7 +106,7 @@ static void a_value_is_kept_until_the_last_reader_that_saw_it_leaves(void **stat
     assert_int_equal(rf_reader_init(&b, &publisher), 0);
     const struct rf_published *seen = rf_reader_enter(&a);
     assert_ptr_equal(rf_reader_enter(&b), seen);
-    rf_publish(&publisher, make_value(2, NULL));
+    rf_publish(&publisher, make_value(2, nullptr));
     for (int i = 0; i < 10; i++) {
         assert_true(rf_publisher_reclaim(&publisher));
     }
@@ -135,7 +135,7 @@ static void later_sections_do_not_hold_back_what_was_retired_before_them(void **
     struct rf_reader reader;
     rf_publisher_init(&publisher, make_value(1, &freed));
     assert_int_equal(rf_reader_init(&reader, &publisher), 0);
-    rf_publish(&publisher, make_value(2, NULL));
+    rf_publish(&publisher, make_value(2, nullptr));
     for (int i = 0; i < 4 && !freed; i++) { /* always some section open while reclaiming */
         assert_int_equal(number_of(rf_reader_enter(&reader)), 2);
         (void)rf_publisher_reclaim(&publisher);
@@ -152,13 +152,13 @@ static void finished_readers_leave_their_record_to_the_next_one(void **state)
     (void)state;
     struct rf_publisher publisher;
     struct rf_reader readers[3];
-    rf_publisher_init(&publisher, make_value(1, NULL));
+    rf_publisher_init(&publisher, make_value(1, nullptr));
     for (int round = 0; round < 100; round++) {
         for (int i = 0; i < 3; i++) {
             assert_int_equal(rf_reader_init(&readers[i], &publisher), 0);
             assert_int_equal(number_of(rf_reader_enter(&readers[i])), round + 1);
         }
-        rf_publish(&publisher, make_value(round + 2, NULL));
+        rf_publish(&publisher, make_value(round + 2, nullptr));
         assert_true(rf_publisher_reclaim(&publisher));
         for (int i = 0; i < 3; i++) {
             rf_reader_leave(&readers[i]);
@@ -177,11 +177,11 @@ static void a_publisher_may_end_while_readers_are_registered(void **state)
     (void)state;
     struct rf_publisher publisher;
     struct rf_reader reader;
-    struct rf_reader never = {0};
-    rf_publisher_init(&publisher, make_value(1, NULL));
+    struct rf_reader never = {};
+    rf_publisher_init(&publisher, make_value(1, nullptr));
     assert_int_equal(rf_reader_init(&reader, &publisher), 0);
     for (int i = 0; i < 5; i++) {
-        rf_publish(&publisher, make_value(2 + i, NULL));
+        rf_publish(&publisher, make_value(2 + i, nullptr));
     }
     rf_publisher_fini(&publisher);
     rf_reader_fini(&never);
@@ -198,10 +198,10 @@ static void random_steps_never_free_what_a_reader_holds(void **state)
     struct rf_random random = {seed};
     struct rf_publisher publisher;
     struct rf_reader readers[READERS];
-    int seen[READERS] = {0};
-    const struct rf_published *held[READERS] = {NULL};
+    int seen[READERS] = {};
+    const struct rf_published *held[READERS] = {nullptr};
     int published = 1;
-    rf_publisher_init(&publisher, make_value(published, NULL));
+    rf_publisher_init(&publisher, make_value(published, nullptr));
     for (int i = 0; i < READERS; i++) {
         assert_int_equal(rf_reader_init(&readers[i], &publisher), 0);
     }
@@ -209,26 +209,26 @@ static void random_steps_never_free_what_a_reader_holds(void **state)
         const int i = (int)rf_random_below(&random, READERS);
         switch (rf_random_below(&random, 4)) {
         case 0:
-            rf_publish(&publisher, make_value(++published, NULL));
+            rf_publish(&publisher, make_value(++published, nullptr));
             break;
         case 1:
             (void)rf_publisher_reclaim(&publisher);
             break;
         default:
-            if (held[i] == NULL) {
+            if (held[i] == nullptr) {
                 held[i] = rf_reader_enter(&readers[i]);
                 seen[i] = number_of(held[i]);
                 assert_int_equal(seen[i], published);
             } else {
                 assert_int_equal(number_of(held[i]), seen[i]);
                 rf_reader_leave(&readers[i]);
-                held[i] = NULL;
+                held[i] = nullptr;
             }
         }
         assert_int_equal(live_count, publisher.retired_count + 1);
     }
     for (int i = 0; i < READERS; i++) {
-        if (held[i] != NULL) {
+        if (held[i] != nullptr) {
             rf_reader_leave(&readers[i]);
         }
     }
@@ -241,7 +241,7 @@ static void random_steps_never_free_what_a_reader_holds(void **state)
 static void poisoned_memory_is_overwritten_in_debug_builds(void **state)
 {
     (void)state;
-    unsigned char bytes[100] = {0};
+    unsigned char bytes[100] = {};
     rf_poison(bytes + 10, 80);
     for (int i = 0; i < 100; i++) {
 #ifdef RF_DEBUG
@@ -264,5 +264,5 @@ int main(void)
         cmocka_unit_test(random_steps_never_free_what_a_reader_holds),
         cmocka_unit_test(poisoned_memory_is_overwritten_in_debug_builds),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

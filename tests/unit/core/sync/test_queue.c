@@ -15,8 +15,8 @@ static int items[4096];
 
 static struct rf_queue *make_queue(size_t capacity)
 {
-    struct rf_queue *queue = NULL;
-    assert_int_equal(rf_queue_new(capacity, &queue, NULL), 0);
+    struct rf_queue *queue = nullptr;
+    assert_int_equal(rf_queue_new(capacity, &queue, nullptr), 0);
     return queue;
 }
 
@@ -74,15 +74,15 @@ static void capacities_that_are_no_power_of_two_are_refused(void **state)
     (void)state;
     static const size_t bad[] = {0, 3, 6, 1000, (size_t)RF_QUEUE_CAPACITY_MAX * 2, SIZE_MAX};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
-        struct rf_queue *queue = NULL;
-        assert_int_equal(rf_queue_new(bad[i], &queue, NULL), -EINVAL);
+        struct rf_queue *queue = nullptr;
+        assert_int_equal(rf_queue_new(bad[i], &queue, nullptr), -EINVAL);
         assert_null(queue);
     }
-    struct rf_error err = {0};
-    struct rf_queue *queue = NULL;
+    struct rf_error err = {};
+    struct rf_queue *queue = nullptr;
     assert_int_equal(rf_queue_new(3, &queue, &err), -EINVAL);
     assert_string_equal(err.text, "queue of 3 items: allowed are powers of two, 1..1048576");
-    rf_queue_free(NULL);
+    rf_queue_free(nullptr);
 }
 
 static void random_pushes_and_pops_agree_with_two_counters(void **state)
@@ -101,7 +101,7 @@ static void random_pushes_and_pops_agree_with_two_counters(void **state)
             pushed += has_capacity;
         } else {
             assert_ptr_equal(rf_queue_pop(queue),
-                             pushed == popped ? NULL : (void *)&items[popped % 4096]);
+                             pushed == popped ? nullptr : (void *)&items[popped % 4096]);
             popped += pushed != popped;
         }
     }
@@ -117,5 +117,5 @@ int main(void)
         cmocka_unit_test(capacities_that_are_no_power_of_two_are_refused),
         cmocka_unit_test(random_pushes_and_pops_agree_with_two_counters),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -52,7 +52,7 @@ static void a_number_has_only_digits(void **state)
 static void a_copy_is_equal_until_any_field_changes(void **state)
 {
     (void)state;
-    struct rf_member member = {0};
+    struct rf_member member = {};
     RF_FIELD_EACH(field, rf_member_fields, 0) {
         rf_field_is_string(field) ? rf_field_set_text(field, &member, field->name)
                                   : rf_field_set_number(field, &member, 1);
@@ -66,7 +66,7 @@ static void a_copy_is_equal_until_any_field_changes(void **state)
         assert_true(rf_member_is_equal(&copy, &member));
         if (rf_field_is_string(field)) {
             assert_ptr_not_equal(rf_field_text(field, &copy), rf_field_text(field, &member));
-            rf_field_set_text(field, &copy, NULL);
+            rf_field_set_text(field, &copy, nullptr);
         } else {
             rf_field_set_number(field, &copy, 0);
         }
@@ -87,23 +87,23 @@ static void names_are_refused_when_absent_empty_too_long_or_with_control_charact
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         for (int field = 0; field < 3; field++) {
             const char *names[3] = {"a", "web", "10.0.0.1:80"};
-            struct rf_error err = {0};
+            struct rf_error err = {};
             names[field] = bad[i];
             assert_int_equal(check_names(names[0], names[1], names[2], &err), -EINVAL);
             assert_null(strpbrk(err.text, "\n\t\x01\x7f"));
         }
     }
-    assert_int_equal(check_names(longest, longest, longest, NULL), 0);
-    assert_int_equal(check_names("Zürich-1", "grün", "h:1", NULL), 0);
-    assert_int_equal(check_names("a", "web", NULL, NULL), -EINVAL);
-    assert_int_equal(check_names(NULL, "web", "h:1", NULL), -EINVAL);
+    assert_int_equal(check_names(longest, longest, longest, nullptr), 0);
+    assert_int_equal(check_names("Zürich-1", "grün", "h:1", nullptr), 0);
+    assert_int_equal(check_names("a", "web", nullptr, nullptr), -EINVAL);
+    assert_int_equal(check_names(nullptr, "web", "h:1", nullptr), -EINVAL);
 }
 
 static void refusals_name_the_member_the_field_and_what_is_allowed(void **state)
 {
     (void)state;
     struct rf_member member = {.id = "a\nb", .group = "g", .addr = "h:1", .weight = 1};
-    struct rf_error err = {0};
+    struct rf_error err = {};
     assert_int_equal(rf_member_check(&member, &err), -EINVAL);
     assert_string_equal(err.text,
                         "member 'a\\x0ab': id 'a\\x0ab': control characters are not allowed");
@@ -119,7 +119,7 @@ static void refusals_name_the_member_the_field_and_what_is_allowed(void **state)
     assert_int_equal(rf_member_check(&member, &err), -EINVAL);
     assert_string_equal(err.text, "member 'a': weight 0: allowed 1..65535");
     member.weight = 65535;
-    assert_int_equal(rf_member_check(&member, NULL), 0);
+    assert_int_equal(rf_member_check(&member, nullptr), 0);
 }
 
 static void state_and_health_decide_who_is_in_the_ring(void **state)
@@ -132,9 +132,9 @@ static void state_and_health_decide_who_is_in_the_ring(void **state)
         assert_string_equal(rf_member_state_name(member.state), names[i]);
         assert_int_equal(rf_member_is_in_ring(&member), i < 2);
         member.in_panic = true;
-        assert_int_equal(rf_member_check(&member, NULL), -EINVAL);
+        assert_int_equal(rf_member_check(&member, nullptr), -EINVAL);
         member.is_unhealthy = true;
-        assert_int_equal(rf_member_check(&member, NULL), i < 2 ? 0 : -EINVAL);
+        assert_int_equal(rf_member_check(&member, nullptr), i < 2 ? 0 : -EINVAL);
         assert_int_equal(rf_member_is_in_ring(&member), i < 2);
         member.in_panic = false;
         assert_false(rf_member_is_in_ring(&member));
@@ -153,5 +153,5 @@ int main(void)
         cmocka_unit_test(refusals_name_the_member_the_field_and_what_is_allowed),
         cmocka_unit_test(state_and_health_decide_who_is_in_the_ring),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -16,14 +16,14 @@ static struct rf_error err;
 static const char *build(const char *first, const char *second)
 {
     struct rf_meta_pair pairs[2];
-    const char *meta = NULL;
+    const char *meta = nullptr;
     if (rf_meta_pair_parse(first, &pairs[0], &err) < 0 ||
         rf_meta_pair_parse(second, &pairs[1], &err) < 0 ||
         rf_meta_build(pairs, 2, buffer, &meta, &err) < 0) {
         assert_int_equal(err.code, -EINVAL);
         return err.text;
     }
-    assert_int_equal(rf_meta_check(meta, NULL), 0);
+    assert_int_equal(rf_meta_check(meta, nullptr), 0);
     return meta;
 }
 
@@ -44,9 +44,9 @@ static void only_canonical_strings_are_valid(void **state)
     static const char *const invalid[] = {"",     "\n",       "a=1",      "a\n",  "a\nb=1\n",
                                           "=1\n", "b=\na=\n", "a=\na=\n", "a=\nb"};
     for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++) {
-        assert_int_equal(rf_meta_check(invalid[i], NULL), -EINVAL);
+        assert_int_equal(rf_meta_check(invalid[i], nullptr), -EINVAL);
     }
-    assert_int_equal(rf_meta_check(NULL, NULL), 0);
+    assert_int_equal(rf_meta_check(nullptr, nullptr), 0);
 }
 
 static void pairs_are_sorted_by_key_and_split_again(void **state)
@@ -60,7 +60,7 @@ static void pairs_are_sorted_by_key_and_split_again(void **state)
     assert_string_equal(strings.values[0], "x=\xc3\xa4");
     assert_string_equal(strings.keys[1], "a-b");
     assert_string_equal(strings.values[1], "");
-    assert_int_equal(rf_meta_build(NULL, 0, buffer, &meta, NULL), 0);
+    assert_int_equal(rf_meta_build(nullptr, 0, buffer, &meta, nullptr), 0);
     assert_null(meta);
 }
 
@@ -69,16 +69,16 @@ static void the_largest_metadata_fills_the_buffer(void **state)
     (void)state;
     static char keys[RF_META_PAIRS_MAX + 1][32];
     struct rf_meta_pair pairs[RF_META_PAIRS_MAX + 1];
-    const char *meta = NULL;
+    const char *meta = nullptr;
     for (int i = 0; i <= RF_META_PAIRS_MAX; i++) {
         (void)snprintf(keys[i], sizeof(keys[i]), "%016d", i);
         pairs[i] = (struct rf_meta_pair){.key = rf_slice_text(keys[i])};
     }
     assert_int_equal(rf_meta_build(pairs, RF_META_PAIRS_MAX + 1, buffer, &meta, &err), -EINVAL);
     assert_string_equal(err.text, "meta: 257 pairs, allowed 256");
-    assert_int_equal(rf_meta_build(pairs, RF_META_PAIRS_MAX, buffer, &meta, NULL), 0);
+    assert_int_equal(rf_meta_build(pairs, RF_META_PAIRS_MAX, buffer, &meta, nullptr), 0);
     assert_int_equal(strlen(meta) + 1, RF_META_TEXT_SIZE);
-    assert_int_equal(rf_meta_check(meta, NULL), 0);
+    assert_int_equal(rf_meta_check(meta, nullptr), 0);
     pairs[0].value = rf_slice_text("x");
     assert_int_equal(rf_meta_build(pairs, RF_META_PAIRS_MAX, buffer, &meta, &err), -EINVAL);
     assert_string_equal(err.text, "meta: 4097 bytes of keys and values, allowed 4096");
@@ -87,10 +87,10 @@ static void the_largest_metadata_fills_the_buffer(void **state)
 static void an_exclusive_member_needs_its_keys_and_room_for_a_problem(void **state)
 {
     (void)state;
-    const char *meta = NULL;
-    assert_int_equal(rf_meta_add_exclusive("a=b\n", true, buffer, &meta, NULL), 0);
+    const char *meta = nullptr;
+    assert_int_equal(rf_meta_add_exclusive("a=b\n", true, buffer, &meta, nullptr), 0);
     assert_string_equal(meta, "a=b\nexclusive-version=2\n");
-    assert_int_equal(rf_meta_add_exclusive(NULL, false, buffer, &meta, NULL), 0);
+    assert_int_equal(rf_meta_add_exclusive(nullptr, false, buffer, &meta, nullptr), 0);
     assert_string_equal(meta, "exclusive-secret=none\nexclusive-version=2\n");
 
     char large[RF_META_TEXT_SIZE];
@@ -99,7 +99,7 @@ static void an_exclusive_member_needs_its_keys_and_room_for_a_problem(void **sta
     const char *const refused[] = {large, "exclusive-handover=0\n", "exclusive-problem=x\n",
                                    "exclusive-secret=x\n", "exclusive-version=1\n"};
     for (size_t i = 0; i < sizeof(refused) / sizeof(refused[0]); i++) {
-        assert_int_equal(rf_meta_add_exclusive(refused[i], true, buffer, &meta, NULL), -EINVAL);
+        assert_int_equal(rf_meta_add_exclusive(refused[i], true, buffer, &meta, nullptr), -EINVAL);
     }
 }
 
@@ -112,5 +112,5 @@ int main(void)
         cmocka_unit_test(the_largest_metadata_fills_the_buffer),
         cmocka_unit_test(an_exclusive_member_needs_its_keys_and_room_for_a_problem),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

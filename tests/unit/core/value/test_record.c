@@ -27,7 +27,7 @@ static void test_a_record_owns_its_strings(void **state)
     rf_record_release(record);
     assert_string_equal(record->id, "a");
     rf_record_release(record);
-    rf_record_release(rf_record_retain(NULL));
+    rf_record_release(rf_record_retain(nullptr));
 }
 
 static void test_a_record_can_hold_a_lease(void **state)
@@ -79,7 +79,7 @@ static void *share(void *record)
         rf_record_release(rf_record_derive(record, &wanted));
     }
     rf_record_release(record);
-    return NULL;
+    return nullptr;
 }
 
 /* The sanitizers report a lost count as a leak, a use after free or a race. */
@@ -90,11 +90,11 @@ static void test_any_thread_frees_a_record(void **state)
     pthread_t threads[3];
     for (size_t i = 0; i < 3; i++) {
         void *reference = (void *)rf_record_retain(record);
-        assert_int_equal(pthread_create(&threads[i], NULL, share, reference), 0);
+        assert_int_equal(pthread_create(&threads[i], nullptr, share, reference), 0);
     }
     rf_record_release(record);
     for (size_t i = 0; i < 3; i++) {
-        assert_int_equal(pthread_join(threads[i], NULL), 0);
+        assert_int_equal(pthread_join(threads[i], nullptr), 0);
     }
 }
 
@@ -106,5 +106,5 @@ int main(void)
         cmocka_unit_test(test_a_derived_record_copies_only_new_strings),
         cmocka_unit_test(test_any_thread_frees_a_record),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

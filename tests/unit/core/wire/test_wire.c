@@ -42,7 +42,7 @@ static void assert_text(struct rf_slice bytes, const char *expected)
 static void read_bytes(struct vector *vector, char *line)
 {
     line[strcspn(line, "#\n")] = '\0';
-    for (char *hex = strtok(line, " "); hex != NULL; hex = strtok(NULL, " ")) {
+    for (char *hex = strtok(line, " "); hex != nullptr; hex = strtok(nullptr, " ")) {
         char *end;
         unsigned long byte = strtoul(hex, &end, 16);
         assert_true(end == hex + 2 && *end == '\0' && vector->size < VECTOR_SIZE_MAX);
@@ -54,19 +54,19 @@ static int read_document(void **state)
 {
     (void)state;
     char line[512];
-    struct vector *vector = NULL;
+    struct vector *vector = nullptr;
     FILE *file = fopen(RF_TESTS_DIR "/../docs/reference/binary-protocol.md", "r");
     assert_non_null(file);
-    while (fgets(line, sizeof(line), file) != NULL) {
+    while (fgets(line, sizeof(line), file) != nullptr) {
         if (strncmp(line, "```", 3) != 0) {
-            if (vector != NULL) {
+            if (vector != nullptr) {
                 read_bytes(vector, line);
             }
         } else if (sscanf(line, "```vector %63s", vectors[vectors_count].name) == 1) {
             vector = &vectors[vectors_count++];
             assert_true(vectors_count < VECTORS_MAX);
         } else {
-            vector = NULL;
+            vector = nullptr;
         }
     }
     (void)fclose(file); /* was read only */
@@ -82,12 +82,12 @@ static struct vector *find(const char *name)
         }
     }
     fail_msg("no vector '%s' in the document", name);
-    return NULL;
+    return nullptr;
 }
 
 static bool is_reply(const struct vector *vector)
 {
-    return strstr(vector->name, ".reply") != NULL;
+    return strstr(vector->name, ".reply") != nullptr;
 }
 
 /* In a block of its exact size, so that reading past it is seen. */
@@ -153,7 +153,7 @@ static void wire_document_preface_is_ours(void **state)
     const struct vector *vector = find("preface");
     assert_int_equal(vector->size, RF_WIRE_PREFACE_SIZE);
     assert_memory_equal(vector->bytes, rf_wire_preface, RF_WIRE_PREFACE_SIZE);
-    assert_int_equal(rf_wire_preface_check(vector->bytes, vector->size, NULL), 0);
+    assert_int_equal(rf_wire_preface_check(vector->bytes, vector->size, nullptr), 0);
 
     /* What a server says to version 2. */
     struct rf_error err;
@@ -174,22 +174,22 @@ static void wire_document_match_is_read_and_written(void **state)
     struct rf_wire_match_request request;
     const uint8_t *payload = open_frame("match.request", RF_WIRE_MATCH, RF_WIRE_OK, 1, &size);
     assert_int_equal(size, 32 - RF_WIRE_HEADER_SIZE);
-    assert_int_equal(rf_wire_match_request_decode(payload, size, &request, NULL), 0);
+    assert_int_equal(rf_wire_match_request_decode(payload, size, &request, nullptr), 0);
     assert_text(request.group, "web");
     assert_text(request.key, "user:0123456789a");
 
     payload = open_frame("match.empty_key.request", RF_WIRE_MATCH, RF_WIRE_OK, UINT32_MAX, &size);
-    assert_int_equal(rf_wire_match_request_decode(payload, size, &request, NULL), 0);
+    assert_int_equal(rf_wire_match_request_decode(payload, size, &request, nullptr), 0);
     assert_text(request.group, "w");
     assert_int_equal(request.key.size, 0);
     uint8_t out[VECTOR_SIZE_MAX];
-    struct rf_slice none = {NULL, 0};
+    struct rf_slice none = {nullptr, 0};
     assert_frame(find("match.empty_key.request"), out,
                  rf_wire_match_request_encode(out, sizeof(out), UINT32_MAX, text("w"), none));
 
     struct rf_wire_match_reply reply;
     payload = open_frame("match.reply", RF_WIRE_MATCH, RF_WIRE_OK, 1, &size);
-    assert_int_equal(rf_wire_match_reply_decode(payload, size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_match_reply_decode(payload, size, &reply, nullptr), 0);
     assert_int_equal(reply.version, 42);
     assert_owner(&reply.owner, "web-1", "10.0.0.1:80");
 
@@ -204,11 +204,11 @@ static void wire_document_match_many_is_read_and_written(void **state)
 {
     (void)state;
     size_t size;
-    const struct rf_slice keys[] = {RF_SLICE("alice"), {NULL, 0}, rf_slice("\0\xff", 2)};
+    const struct rf_slice keys[] = {RF_SLICE("alice"), {nullptr, 0}, rf_slice("\0\xff", 2)};
     struct rf_wire_match_many_request request;
     const uint8_t *payload =
         open_frame("match_many.request", RF_WIRE_MATCH_MANY, RF_WIRE_OK, 2, &size);
-    assert_int_equal(rf_wire_match_many_request_decode(payload, size, &request, NULL), 0);
+    assert_int_equal(rf_wire_match_many_request_decode(payload, size, &request, nullptr), 0);
     assert_text(request.group, "web");
     assert_int_equal(request.count, 3);
     struct rf_slice key;
@@ -223,13 +223,13 @@ static void wire_document_match_many_is_read_and_written(void **state)
 
     struct rf_wire_owners_reply reply;
     payload = open_frame("match_many.reply", RF_WIRE_MATCH_MANY, RF_WIRE_OK, 2, &size);
-    assert_int_equal(rf_wire_owners_reply_decode(payload, size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_owners_reply_decode(payload, size, &reply, nullptr), 0);
     assert_int_equal(reply.version, 42);
     assert_int_equal(reply.count, 3);
     assert_next_owner(&reply.owners, "web-1", "10.0.0.1:80");
     assert_next_owner(&reply.owners, "web-2", "10.0.0.2:80");
     assert_next_owner(&reply.owners, "web-1", "10.0.0.1:80");
-    assert_false(rf_wire_owners_next(&reply.owners, &(struct rf_wire_owner){0}));
+    assert_false(rf_wire_owners_next(&reply.owners, &(struct rf_wire_owner){}));
 }
 
 static void wire_document_owners_is_read_and_written(void **state)
@@ -238,14 +238,14 @@ static void wire_document_owners_is_read_and_written(void **state)
     size_t size;
     struct rf_wire_owners_request request;
     const uint8_t *payload = open_frame("owners.request", RF_WIRE_OWNERS, RF_WIRE_OK, 3, &size);
-    assert_int_equal(rf_wire_owners_request_decode(payload, size, &request, NULL), 0);
+    assert_int_equal(rf_wire_owners_request_decode(payload, size, &request, nullptr), 0);
     assert_text(request.group, "web");
     assert_text(request.key, "alice");
     assert_int_equal(request.count, 2);
 
     struct rf_wire_owners_reply reply;
     payload = open_frame("owners.reply", RF_WIRE_OWNERS, RF_WIRE_OK, 3, &size);
-    assert_int_equal(rf_wire_owners_reply_decode(payload, size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_owners_reply_decode(payload, size, &reply, nullptr), 0);
     assert_int_equal(reply.version, 42);
     assert_int_equal(reply.count, 2);
     assert_next_owner(&reply.owners, "web-1", "10.0.0.1:80");
@@ -259,14 +259,14 @@ static void wire_document_match_with_is_read_and_written(void **state)
     struct rf_wire_match_with_request request;
     const uint8_t *payload =
         open_frame("match_with.request", RF_WIRE_MATCH_WITH, RF_WIRE_OK, 3, &size);
-    assert_int_equal(rf_wire_match_with_request_decode(payload, size, &request, NULL), 0);
+    assert_int_equal(rf_wire_match_with_request_decode(payload, size, &request, nullptr), 0);
     assert_text(request.key, "alice");
     assert_text(request.options.zone, "eu");
     assert_true(request.options.spread && request.options.cost == 1);
 
     struct rf_wire_choice reply;
     payload = open_frame("match_with.reply", RF_WIRE_MATCH_WITH, RF_WIRE_OK, 3, &size);
-    assert_int_equal(rf_wire_choice_decode(payload, size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_choice_decode(payload, size, &reply, nullptr), 0);
     assert_true(reply.version == 42 && !reply.is_owner);
     assert_text(reply.member.id, "web-2");
     assert_text(reply.zone, "eu");
@@ -278,14 +278,14 @@ static void wire_document_members_is_read_and_written(void **state)
     size_t size;
     struct rf_wire_members_request request;
     const uint8_t *payload = open_frame("members.request", RF_WIRE_MEMBERS, RF_WIRE_OK, 4, &size);
-    assert_int_equal(rf_wire_members_request_decode(payload, size, &request, NULL), 0);
+    assert_int_equal(rf_wire_members_request_decode(payload, size, &request, nullptr), 0);
     assert_text(request.group, "web");
     assert_text(request.after, "web-1");
 
     struct rf_wire_members_reply reply;
     struct rf_wire_member member;
     payload = open_frame("members.reply", RF_WIRE_MEMBERS, RF_WIRE_OK, 4, &size);
-    assert_int_equal(rf_wire_members_reply_decode(payload, size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_members_reply_decode(payload, size, &reply, nullptr), 0);
     assert_int_equal(reply.version, 42);
     assert_int_equal(reply.digest, 0x0123456789abcdef);
     assert_true(reply.more);
@@ -312,7 +312,7 @@ static void wire_document_marks_are_read_and_written(void **state)
     struct rf_wire_member read;
     const uint8_t *payload =
         open_frame("members.marks.reply", RF_WIRE_MEMBERS, RF_WIRE_OK, 4, &size);
-    assert_int_equal(rf_wire_members_reply_decode(payload, size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_members_reply_decode(payload, size, &reply, nullptr), 0);
     assert_true(rf_wire_members_next(&reply.members, &read));
     assert_true(read.member.is_rebalancing_off && rf_member_is_in_ring(&read.member));
     assert_int_equal(read.member.marked_weight, 500);
@@ -362,7 +362,7 @@ static void a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only(void **
         const size_t size = rf_wire_list_end(&list, false);
         rf_store_le16(&out[size - 30], 0); /* its weight */
         const int code = rf_wire_members_reply_decode(out + RF_WIRE_HEADER_SIZE,
-                                                      size - RF_WIRE_HEADER_SIZE, &reply, NULL);
+                                                      size - RF_WIRE_HEADER_SIZE, &reply, nullptr);
         assert_int_equal(code, rf_member_state_is_active(member.state) ? RF_EMALFORMED : 0);
     }
 }
@@ -381,9 +381,9 @@ static void unknown_states_are_draining_and_unknown_flags_are_ignored(void **sta
         struct rf_wire_members_reply reply;
         out[size - 28] = (uint8_t)status;
         const int code = rf_wire_members_reply_decode(out + RF_WIRE_HEADER_SIZE,
-                                                      size - RF_WIRE_HEADER_SIZE, &reply, NULL);
+                                                      size - RF_WIRE_HEADER_SIZE, &reply, nullptr);
         const int known = (status & 0x0f) > 4 ? (status & 0x10) | 4 : status & 0x3f;
-        assert_int_equal(code, memchr(valid, known, sizeof(valid)) != NULL ? 0 : RF_EMALFORMED);
+        assert_int_equal(code, memchr(valid, known, sizeof(valid)) != nullptr ? 0 : RF_EMALFORMED);
         if (code == 0) {
             struct rf_wire_member read;
             assert_true(rf_wire_members_next(&reply.members, &read));
@@ -406,12 +406,12 @@ static void panic_and_state_are_the_only_flags_of_a_group(void **state)
     assert_int_equal(rf_wire_groups_reply_add(&list, &group), 0);
     const size_t size = rf_wire_list_end(&list, false) - RF_WIRE_HEADER_SIZE;
     uint8_t *payload = out + RF_WIRE_HEADER_SIZE;
-    group = (struct rf_wire_group){0};
-    assert_int_equal(rf_wire_groups_reply_decode(payload, size, &reply, NULL), 0);
+    group = (struct rf_wire_group){};
+    assert_int_equal(rf_wire_groups_reply_decode(payload, size, &reply, nullptr), 0);
     assert_true(rf_wire_groups_next(&reply.groups, &group) && group.is_panic && group.state == 3);
     assert_int_equal(group.in_ring_count, UINT16_MAX);
     payload[size - 21] = 8; /* the flags, before the version, the digest and "v2" */
-    assert_int_equal(rf_wire_groups_reply_decode(payload, size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_groups_reply_decode(payload, size, &reply, nullptr), 0);
     assert_true(rf_wire_groups_next(&reply.groups, &group) && !group.is_panic && group.state == 0);
 }
 
@@ -470,7 +470,7 @@ static void load_and_disabled_points_travel_in_records_and_in_register(void **st
     assert_memory_equal(out + size - strlen(member.meta) - (sizeof(fields) - 1), fields,
                         sizeof(fields) - 1);
     assert_int_equal(rf_wire_lease_request_decode(RF_WIRE_REGISTER, out + RF_WIRE_HEADER_SIZE,
-                                                  size - RF_WIRE_HEADER_SIZE, &decoded, NULL),
+                                                  size - RF_WIRE_HEADER_SIZE, &decoded, nullptr),
                      0);
     assert_true(rf_member_is_equal(&decoded.request.lease.member, &member));
 }
@@ -493,7 +493,7 @@ static void metadata_of_a_member_must_be_canonical(void **state)
         memcpy(out + RF_WIRE_HEADER_SIZE + size - 1 - invalid[i].size, invalid[i].data,
                invalid[i].size);
         assert_int_equal(
-            rf_wire_members_reply_decode(out + RF_WIRE_HEADER_SIZE, size, &reply, NULL),
+            rf_wire_members_reply_decode(out + RF_WIRE_HEADER_SIZE, size, &reply, nullptr),
             RF_EMALFORMED);
     }
 }
@@ -505,8 +505,8 @@ static void wire_document_leases_are_read_and_written(void **state)
     struct rf_wire_lease_request request;
     const struct rf_lease_request *lease = &request.request;
     const uint8_t *payload = open_frame("register.request", RF_WIRE_REGISTER, RF_WIRE_OK, 9, &size);
-    assert_int_equal(rf_wire_lease_request_decode(RF_WIRE_REGISTER, payload, size, &request, NULL),
-                     0);
+    assert_int_equal(
+        rf_wire_lease_request_decode(RF_WIRE_REGISTER, payload, size, &request, nullptr), 0);
     assert_true(lease->is_held && lease->sequence == 2 && lease->lease.member.has_weight &&
                 !lease->lease.member.is_unhealthy);
     assert_true(lease->lease.member.weight == 1000 && lease->lease.member.ttl_s == 30 &&
@@ -517,13 +517,13 @@ static void wire_document_leases_are_read_and_written(void **state)
 
     payload = open_frame("deregister.request", RF_WIRE_DEREGISTER, RF_WIRE_OK, 10, &size);
     assert_int_equal(
-        rf_wire_lease_request_decode(RF_WIRE_DEREGISTER, payload, size, &request, NULL), 0);
-    assert_true(lease->op == RF_LEASE_DELETE && lease->lease.member.addr == NULL);
+        rf_wire_lease_request_decode(RF_WIRE_DEREGISTER, payload, size, &request, nullptr), 0);
+    assert_true(lease->op == RF_LEASE_DELETE && lease->lease.member.addr == nullptr);
     assert_string_equal(lease->lease.member.id, "web-1");
 
     struct rf_wire_lease_reply reply;
     payload = open_frame("register.reply", RF_WIRE_REGISTER, RF_WIRE_OK, 9, &size);
-    assert_int_equal(rf_wire_lease_reply_decode(payload, size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_lease_reply_decode(payload, size, &reply, nullptr), 0);
     assert_true(reply.result == RF_WIRE_LEASE_CONFIRMED && reply.ttl_s == 30);
 }
 
@@ -533,7 +533,7 @@ static void wire_document_watch_is_read_and_written(void **state)
     size_t size;
     struct rf_wire_watch_request request;
     const uint8_t *payload = open_frame("watch.request", RF_WIRE_WATCH, RF_WIRE_OK, 8, &size);
-    assert_int_equal(rf_wire_watch_request_decode(payload, size, &request, NULL), 0);
+    assert_int_equal(rf_wire_watch_request_decode(payload, size, &request, nullptr), 0);
     assert_text(request.group, "web");
     assert_int_equal(request.instance, 0xcafebabe);
     assert_int_equal(request.version, 41);
@@ -541,7 +541,7 @@ static void wire_document_watch_is_read_and_written(void **state)
     struct rf_wire_watch_reply reply;
     struct rf_wire_member change;
     payload = open_frame("watch.reply", RF_WIRE_WATCH, RF_WIRE_OK, 8, &size);
-    assert_int_equal(rf_wire_watch_reply_decode(payload, size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_watch_reply_decode(payload, size, &reply, nullptr), 0);
     assert_int_equal(reply.head.instance, 0xcafebabe);
     assert_int_equal(reply.head.version, 42);
     assert_int_equal(reply.head.digest, 0x0123456789abcdef);
@@ -563,7 +563,7 @@ static void wire_document_groups_is_read_and_written(void **state)
     size_t size;
     struct rf_slice after;
     const uint8_t *payload = open_frame("groups.request", RF_WIRE_GROUPS, RF_WIRE_OK, 5, &size);
-    assert_int_equal(rf_wire_groups_request_decode(payload, size, &after, NULL), 0);
+    assert_int_equal(rf_wire_groups_request_decode(payload, size, &after, nullptr), 0);
     assert_int_equal(after.size, 0);
 
     const struct rf_wire_group groups[] = {
@@ -573,7 +573,7 @@ static void wire_document_groups_is_read_and_written(void **state)
     struct rf_wire_groups_reply reply;
     struct rf_wire_group entry;
     payload = open_frame("groups.reply", RF_WIRE_GROUPS, RF_WIRE_OK, 5, &size);
-    assert_int_equal(rf_wire_groups_reply_decode(payload, size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_groups_reply_decode(payload, size, &reply, nullptr), 0);
     assert_int_equal(reply.version, 43);
     assert_true(reply.digest == 0xfedcba9876543210);
     assert_false(reply.more);
@@ -594,12 +594,12 @@ static void wire_document_info_and_ping_are_read_and_written(void **state)
     (void)state;
     size_t size;
     (void)open_frame("info.request", RF_WIRE_INFO, RF_WIRE_OK, 6, &size);
-    assert_int_equal(rf_wire_info_request_decode(size, NULL), 0);
+    assert_int_equal(rf_wire_info_request_decode(size, nullptr), 0);
 
     struct rf_wire_info_reply reply;
     struct rf_wire_info entry;
     const uint8_t *payload = open_frame("info.reply", RF_WIRE_INFO, RF_WIRE_OK, 6, &size);
-    assert_int_equal(rf_wire_info_reply_decode(payload, size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_info_reply_decode(payload, size, &reply, nullptr), 0);
     assert_true(rf_wire_info_next(&reply.entries, &entry));
     assert_text(entry.name, "engine");
     assert_int_equal(entry.type, RF_WIRE_INFO_TEXT);
@@ -613,7 +613,7 @@ static void wire_document_info_and_ping_are_read_and_written(void **state)
     static const char *const pings[] = {"ping.request", "ping.reply"};
     for (size_t i = 0; i < 2; i++) {
         payload = open_frame(pings[i], RF_WIRE_PING, RF_WIRE_OK, 7, &size);
-        assert_int_equal(rf_wire_ping_request_decode(size, NULL), 0);
+        assert_int_equal(rf_wire_ping_request_decode(size, nullptr), 0);
         assert_text(rf_slice(payload, size), "hello");
     }
     payload = open_frame("auth.request", RF_WIRE_AUTH, RF_WIRE_OK, 11, &size);
@@ -797,7 +797,7 @@ static void wire_info_entries_of_unknown_type_can_be_skipped(void **state)
     const uint8_t payload[] = {2, 0, 1, 'a', 9, 3, 0, 1, 2, 3, 1, 'b', 0, 1, 0, 'x'};
     struct rf_wire_info_reply reply;
     struct rf_wire_info entry;
-    assert_int_equal(rf_wire_info_reply_decode(payload, sizeof(payload), &reply, NULL), 0);
+    assert_int_equal(rf_wire_info_reply_decode(payload, sizeof(payload), &reply, nullptr), 0);
     assert_true(rf_wire_info_next(&reply.entries, &entry));
     assert_int_equal(entry.type, 9);
     assert_true(rf_wire_info_next(&reply.entries, &entry));
@@ -1032,5 +1032,5 @@ int main(void)
         cmocka_unit_test(wire_statuses_translate_to_codes),
         cmocka_unit_test(wire_random_bytes_after_a_good_header_never_mislead),
     };
-    return cmocka_run_group_tests(tests, read_document, NULL);
+    return cmocka_run_group_tests(tests, read_document, nullptr);
 }

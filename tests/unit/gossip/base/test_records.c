@@ -14,7 +14,7 @@
 
 static bool put(struct rf_records *records, int number, const char *text, size_t size)
 {
-    const struct rf_slice strings[RF_RECORD_STRINGS] = {rf_slice_text(text), rf_slice(NULL, 0),
+    const struct rf_slice strings[RF_RECORD_STRINGS] = {rf_slice_text(text), rf_slice(nullptr, 0),
                                                         rf_slice(text, size)};
     return rf_records_put(records, &number, sizeof(number), strings);
 }
@@ -22,7 +22,7 @@ static bool put(struct rf_records *records, int number, const char *text, size_t
 static void records_come_out_as_they_were_put(void **state)
 {
     (void)state;
-    struct rf_records records = {0};
+    struct rf_records records = {};
     struct rf_slice strings[RF_RECORD_STRINGS];
     int number = 0;
     assert_false(rf_records_next(&records, &number, sizeof(number), strings));
@@ -45,7 +45,7 @@ static void records_come_out_as_they_were_put(void **state)
 static void a_record_that_does_not_fit_is_told_as_lost_once(void **state)
 {
     (void)state;
-    struct rf_records records = {0};
+    struct rf_records records = {};
     struct rf_slice strings[RF_RECORD_STRINGS];
     int number = 0;
     assert_true(put(&records, 1, "first", 5));
@@ -61,7 +61,7 @@ static void a_record_that_does_not_fit_is_told_as_lost_once(void **state)
 static void memory_of_a_burst_is_given_back(void **state)
 {
     (void)state;
-    struct rf_records records = {0};
+    struct rf_records records = {};
     assert_true(put(&records, 1, "small", 5));
     rf_records_clear(&records);
     assert_true(records.count == 0 && records.capacity > 0);
@@ -69,7 +69,7 @@ static void memory_of_a_burst_is_given_back(void **state)
         assert_true(put(&records, 1, "many", 4));
     }
     rf_records_clear(&records);
-    assert_true(records.count == 0 && records.capacity == 0 && records.bytes == NULL);
+    assert_true(records.count == 0 && records.capacity == 0 && records.bytes == nullptr);
 }
 
 int main(void)
@@ -79,5 +79,5 @@ int main(void)
         cmocka_unit_test(a_record_that_does_not_fit_is_told_as_lost_once),
         cmocka_unit_test(memory_of_a_burst_is_given_back),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

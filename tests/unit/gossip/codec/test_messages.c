@@ -29,7 +29,7 @@ static int decode_ping(struct rf_slice body, struct rf_ping *ret_ping)
     int rc = rf_message_decode(rf_slice(bytes, 1 + body.size), &message);
     if (rc == 0) {
         *ret_ping = message.ping;
-        ret_ping->node = rf_slice(NULL, message.ping.node.size); /* `bytes` is ours */
+        ret_ping->node = rf_slice(nullptr, message.ping.node.size); /* `bytes` is ours */
     }
     return rc;
 }
@@ -368,5 +368,5 @@ int main(void)
         cmocka_unit_test(lists_with_entries_of_another_kind_are_refused),
         cmocka_unit_test(tags_are_found_and_limited_to_what_meta_holds),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -48,13 +48,13 @@ static void assert_dump(const struct vector *vector, int rc, FILE *out, char **t
     if (rc < 0) {
         fail_msg("%s: refused with %d (%s)", vector->name, rc, rf_strerror(rc));
     }
-    if (vector->dump == NULL || strcmp(*text, vector->dump) != 0) {
+    if (vector->dump == nullptr || strcmp(*text, vector->dump) != 0) {
         print_error("%s\n--- recorded\n%.3000s\n--- ours\n%.3000s\n", vector->name,
-                    vector->dump == NULL ? "(no dump)" : vector->dump, *text);
+                    vector->dump == nullptr ? "(no dump)" : vector->dump, *text);
         fail_msg("%s: another dump", vector->name);
     }
     free(*text);
-    *text = NULL;
+    *text = nullptr;
 }
 
 /* ---- writing back ---- */
@@ -188,7 +188,7 @@ static void message_vectors_decode_to_their_dumps_and_back(void **state)
 {
     (void)state;
     int count = 0;
-    for (struct vector *at = NULL; (at = vectors_next("msg-", at)) != NULL; count++) {
+    for (struct vector *at = nullptr; (at = vectors_next("msg-", at)) != nullptr; count++) {
         char *text;
         size_t size;
         FILE *out = open_memstream(&text, &size);
@@ -260,7 +260,7 @@ static void assert_packet(const struct vector *vector)
 static int assert_each(const char *prefix, bool is_stream, void (*check)(const struct vector *))
 {
     int count = 0;
-    for (struct vector *at = NULL; (at = vectors_next(prefix, at)) != NULL;) {
+    for (struct vector *at = nullptr; (at = vectors_next(prefix, at)) != nullptr;) {
         if (vector_has(at, "stream-") == is_stream) {
             check(at);
             count++;
@@ -302,7 +302,7 @@ static int rewrite_stream(const struct rf_stream_message *message, struct rf_pac
     struct rf_unpacker nodes = rf_unpacker(message->push_pull.nodes);
     struct rf_push_node_state node;
     uint64_t count = 0;
-    while (rc >= 0 && rf_stream_next_node(&nodes, &node, NULL)) {
+    while (rc >= 0 && rf_stream_next_node(&nodes, &node, nullptr)) {
         rc = rf_push_node_state_encode(&node, packer);
         count++;
     }
@@ -395,7 +395,7 @@ static void serf_vectors_decode_to_their_dumps_and_back(void **state)
 {
     (void)state;
     int count = 0;
-    for (struct vector *at = NULL; (at = vectors_next("serf-", at)) != NULL; count++) {
+    for (struct vector *at = nullptr; (at = vectors_next("serf-", at)) != nullptr; count++) {
         struct rf_slice bytes = bytes_of(at);
         struct rf_packer packer = rf_packer(output, sizeof(output));
         char *text;
@@ -457,13 +457,13 @@ static void lzw_vectors_compress_and_decompress_to_the_byte(void **state)
 {
     (void)state;
     int count = 0;
-    for (struct vector *at = NULL; (at = vectors_next("lzw-", at)) != NULL; count++) {
+    for (struct vector *at = nullptr; (at = vectors_next("lzw-", at)) != nullptr; count++) {
         char name[128];
         snprintf(name, sizeof(name), "%s.plain", at->name);
         const struct vector *plain = vectors_find(name);
         int rc = rf_lzw_decode(bytes_of(at), output, sizeof(output));
         assert_bytes(plain, output, rc);
-        assert_int_equal(rf_lzw_decode(bytes_of(at), NULL, plain->size), plain->size);
+        assert_int_equal(rf_lzw_decode(bytes_of(at), nullptr, plain->size), plain->size);
         rc = rf_lzw_encode(&workspace, bytes_of(plain), output, sizeof(output));
         assert_bytes(at, output, rc);
         assert_true(at->size <= rf_lzw_encoded_size_max(plain->size));
@@ -523,21 +523,21 @@ static void negative_packets_are_refused(void **state)
         enum stage stage;
         int code;
     } cases[] = {
-        {"neg-crc-mismatch", NULL, STAGE_OPEN, RF_EMALFORMED},
-        {"neg-crc-header-only-4", NULL, STAGE_UNWRAP, RF_EUNSUPPORTED},
-        {"neg-label-zero-length", NULL, STAGE_OPEN, RF_EMALFORMED},
-        {"neg-label-truncated", NULL, STAGE_OPEN, RF_EMALFORMED},
-        {"neg-label-unexpected", NULL, STAGE_OPEN, RF_EAUTH},
-        {"neg-unknown-type", NULL, STAGE_UNWRAP, RF_EUNSUPPORTED},
-        {"neg-type-pushpull-in-packet", NULL, STAGE_UNWRAP, RF_EUNSUPPORTED},
-        {"neg-compound-len-table-truncated", NULL, STAGE_UNWRAP, RF_EMALFORMED},
-        {"neg-compound-empty", NULL, STAGE_UNWRAP, RF_EMALFORMED},
-        {"neg-ping-truncated", NULL, STAGE_DECODE, RF_EMALFORMED},
-        {"neg-ping-not-a-map", NULL, STAGE_DECODE, RF_EMALFORMED},
-        {"neg-compress-unknown-algo", NULL, STAGE_UNWRAP, RF_EUNSUPPORTED},
-        {"neg-compress-no-eof", NULL, STAGE_UNWRAP, RF_EMALFORMED},
-        {"neg-compress-bad-code", NULL, STAGE_UNWRAP, RF_EMALFORMED},
-        {"neg-user-serf-unknown-type", NULL, STAGE_SERF, RF_EUNSUPPORTED},
+        {"neg-crc-mismatch", nullptr, STAGE_OPEN, RF_EMALFORMED},
+        {"neg-crc-header-only-4", nullptr, STAGE_UNWRAP, RF_EUNSUPPORTED},
+        {"neg-label-zero-length", nullptr, STAGE_OPEN, RF_EMALFORMED},
+        {"neg-label-truncated", nullptr, STAGE_OPEN, RF_EMALFORMED},
+        {"neg-label-unexpected", nullptr, STAGE_OPEN, RF_EAUTH},
+        {"neg-unknown-type", nullptr, STAGE_UNWRAP, RF_EUNSUPPORTED},
+        {"neg-type-pushpull-in-packet", nullptr, STAGE_UNWRAP, RF_EUNSUPPORTED},
+        {"neg-compound-len-table-truncated", nullptr, STAGE_UNWRAP, RF_EMALFORMED},
+        {"neg-compound-empty", nullptr, STAGE_UNWRAP, RF_EMALFORMED},
+        {"neg-ping-truncated", nullptr, STAGE_DECODE, RF_EMALFORMED},
+        {"neg-ping-not-a-map", nullptr, STAGE_DECODE, RF_EMALFORMED},
+        {"neg-compress-unknown-algo", nullptr, STAGE_UNWRAP, RF_EUNSUPPORTED},
+        {"neg-compress-no-eof", nullptr, STAGE_UNWRAP, RF_EMALFORMED},
+        {"neg-compress-bad-code", nullptr, STAGE_UNWRAP, RF_EMALFORMED},
+        {"neg-user-serf-unknown-type", nullptr, STAGE_SERF, RF_EUNSUPPORTED},
         {"neg-enc-plain-packet", "K32", STAGE_OPEN, RF_EAUTH},
         {"neg-enc-wrong-key", "K32", STAGE_OPEN, RF_EAUTH},
         {"neg-enc-version-2", "K32", STAGE_OPEN, RF_EVERSION},
@@ -563,10 +563,10 @@ static void negative_streams_are_refused_and_answered_as_recorded(void **state)
     } cases[] = {
         {"neg-stream-plain-to-encrypting", "K32", RF_STREAM_REFUSAL_NOT_ENCRYPTED,
          "neg-stream-plain-to-encrypting.reply"},
-        {"neg-stream-encrypted-to-plain", NULL, RF_STREAM_REFUSAL_NO_KEYS,
+        {"neg-stream-encrypted-to-plain", nullptr, RF_STREAM_REFUSAL_NO_KEYS,
          "neg-stream-encrypted-to-plain.reply"},
         {"neg-stream-wrong-key", "K32", RF_STREAM_REFUSAL_WRONG_KEY, "neg-stream-wrong-key.reply"},
-        {"neg-stream-unknown-type", NULL, RF_STREAM_REFUSAL_SILENT, NULL},
+        {"neg-stream-unknown-type", nullptr, RF_STREAM_REFUSAL_SILENT, nullptr},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct vector *vector = vectors_find(cases[i].name);
@@ -582,8 +582,8 @@ static void negative_streams_are_refused_and_answered_as_recorded(void **state)
         rf_stream_parser_fini(&parser);
 
         const char *text = rf_stream_refusal_text(cases[i].refusal);
-        assert_int_equal(text == NULL, cases[i].reply == NULL);
-        if (text != NULL) {
+        assert_int_equal(text == nullptr, cases[i].reply == nullptr);
+        if (text != nullptr) {
             struct vector *reply = vectors_find(cases[i].reply);
             reply->is_used = true;
             assert_stream(reply);
@@ -598,7 +598,7 @@ static void stream_ping_for_another_node_says_for_whom_it_is(void **state)
     (void)state;
     struct vector *vector = vectors_find("neg-stream-ping-wrong-node");
     vector->is_used = true;
-    struct rf_envelope envelope = {0};
+    struct rf_envelope envelope = {};
     struct rf_stream_parser parser;
     rf_stream_parser_init(&parser, &envelope, RF_STREAM_REQUEST);
     assert_int_equal(rf_stream_parser_feed(&parser, vector->data, vector->size), 1);
@@ -644,5 +644,5 @@ int main(void)
         cmocka_unit_test(stream_ping_for_another_node_says_for_whom_it_is),
         cmocka_unit_test(every_vector_has_been_used),
     };
-    return cmocka_run_group_tests(tests, NULL, free_vectors);
+    return cmocka_run_group_tests(tests, nullptr, free_vectors);
 }

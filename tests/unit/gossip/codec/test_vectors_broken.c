@@ -35,7 +35,7 @@ static void walk_serf(struct rf_slice bytes)
     if (message.type == RF_SERF_PUSH_PULL) {
         struct rf_cursor slots = rf_cursor_array(message.push_pull.events);
         struct rf_serf_event_slot slot;
-        while (rf_serf_next_event_slot(&slots, &slot, NULL)) {
+        while (rf_serf_next_event_slot(&slots, &slot, nullptr)) {
             struct rf_cursor events = rf_cursor_array(slot.events);
             while (rf_serf_next_event(&events, &name, &value)) {
                 assert_true(value.size <= bytes.size);
@@ -88,7 +88,7 @@ static void take_stream(const struct rf_envelope *envelope, enum rf_stream_role 
         if (message->type == RF_MESSAGE_PUSH_PULL) {
             struct rf_unpacker nodes = rf_unpacker(message->push_pull.nodes);
             struct rf_push_node_state node;
-            while (rf_stream_next_node(&nodes, &node, NULL)) {
+            while (rf_stream_next_node(&nodes, &node, nullptr)) {
                 assert_true(node.name.size <= RF_GOSSIP_NAME_SIZE_MAX);
             }
             walk_serf(message->push_pull.user_state);
@@ -120,7 +120,7 @@ static void take_lzw(const struct rf_envelope *envelope, enum rf_stream_role rol
     (void)role;
     static uint8_t plain[16384];
     int size = rf_lzw_decode(bytes, plain, sizeof(plain));
-    assert_int_equal(rf_lzw_decode(bytes, NULL, sizeof(plain)), size);
+    assert_int_equal(rf_lzw_decode(bytes, nullptr, sizeof(plain)), size);
 }
 
 typedef void take_function(const struct rf_envelope *envelope, enum rf_stream_role role,
@@ -173,7 +173,7 @@ static void break_vector(const struct vector *vector, take_function *take)
 
 static void break_all(const char *prefix, bool is_stream, take_function *take)
 {
-    for (struct vector *at = NULL; (at = vectors_next(prefix, at)) != NULL;) {
+    for (struct vector *at = nullptr; (at = vectors_next(prefix, at)) != nullptr;) {
         if (vector_has(at, "stream-") == is_stream) {
             break_vector(at, take);
         }
@@ -235,5 +235,5 @@ int main(void)
         cmocka_unit_test(broken_lzw_does_no_harm),
         cmocka_unit_test(every_vector_has_been_broken),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

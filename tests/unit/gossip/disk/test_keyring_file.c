@@ -31,7 +31,7 @@ static int setup(void **state)
 {
     (void)state;
     strcpy(strrchr(directory, '-'), "-XXXXXX");
-    if (mkdtemp(directory) == NULL) {
+    if (mkdtemp(directory) == nullptr) {
         return -1;
     }
     snprintf(path, sizeof(path), "%s/keys", directory);
@@ -59,19 +59,19 @@ static void write_file(const char *text, mode_t mode)
 static struct rf_keyring *ring_of(const char *const *keys)
 {
     struct rf_keyring *keyring;
-    assert_int_equal(rf_keyring_new(&keyring, NULL), 0);
-    for (; *keys != NULL; keys++) {
-        assert_int_equal(rf_keyring_add(keyring, rf_slice_text(*keys), NULL), 0);
+    assert_int_equal(rf_keyring_new(&keyring, nullptr), 0);
+    for (; *keys != nullptr; keys++) {
+        assert_int_equal(rf_keyring_add(keyring, rf_slice_text(*keys), nullptr), 0);
     }
     return keyring;
 }
 
-#define RING(...) ring_of((const char *const[]){__VA_ARGS__, NULL})
+#define RING(...) ring_of((const char *const[]){__VA_ARGS__, nullptr})
 
 /* Parses, and returns the number of keys or the error. */
 static int parse(const char *text, struct rf_keyring **ret_keyring, struct rf_error *err)
 {
-    assert_int_equal(rf_keyring_new(ret_keyring, NULL), 0);
+    assert_int_equal(rf_keyring_new(ret_keyring, nullptr), 0);
     int code = rf_keyring_file_parse(rf_slice_text(text), *ret_keyring, err);
     if (code < 0) {
         return code;
@@ -84,7 +84,8 @@ static void keys_of_every_size_are_read_in_order(void **state)
     (void)state;
     struct rf_keyring *keyring;
     assert_int_equal(
-        parse("[\n  \"" KEY_32 "\",\n  \"" KEY_16 "\",\n  \"" KEY_24 "\"\n]", &keyring, NULL), 3);
+        parse("[\n  \"" KEY_32 "\",\n  \"" KEY_16 "\",\n  \"" KEY_24 "\"\n]", &keyring, nullptr),
+        3);
     assert_int_equal(rf_keyring_key(keyring, 0).size, 32);
     assert_int_equal(rf_keyring_key(keyring, 1).size, 16);
     assert_int_equal(rf_keyring_key(keyring, 2).size, 24);
@@ -96,7 +97,7 @@ static void a_key_that_is_there_twice_counts_once(void **state)
 {
     (void)state;
     struct rf_keyring *keyring;
-    assert_int_equal(parse("[\"" KEY_16 "\",\"" KEY_24 "\",\"" KEY_16 "\"]", &keyring, NULL), 2);
+    assert_int_equal(parse("[\"" KEY_16 "\",\"" KEY_24 "\",\"" KEY_16 "\"]", &keyring, nullptr), 2);
     rf_keyring_free(keyring);
 }
 
@@ -105,8 +106,8 @@ static void escapes_that_some_writers_use_are_understood(void **state)
     (void)state;
     struct rf_keyring *keyring;
     /* 16 bytes of 0xff, whose base64 is full of slashes */
-    assert_int_equal(parse("[\"\\/\\/\\u002f\\u002F/////////////////w=\\u003d\"]", &keyring, NULL),
-                     1);
+    assert_int_equal(
+        parse("[\"\\/\\/\\u002f\\u002F/////////////////w=\\u003d\"]", &keyring, nullptr), 1);
     assert_int_equal(rf_keyring_key(keyring, 0).data[15], 0xff);
     rf_keyring_free(keyring);
 }
@@ -146,10 +147,10 @@ static void what_is_wrong_is_named_with_line_and_entry(void **state)
         {"[\"\\u0000\"]", "entry 1: invalid character in the string"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        struct rf_error err = {0};
+        struct rf_error err = {};
         struct rf_keyring *keyring;
         assert_int_equal(parse(cases[i].text, &keyring, &err), -EINVAL);
-        if (strstr(err.text, cases[i].expected) == NULL) {
+        if (strstr(err.text, cases[i].expected) == nullptr) {
             fail_msg("case %zu: \"%s\", expected \"%s\"", i, err.text, cases[i].expected);
         }
         assert_null(strstr(err.text, "MDEy")); /* never a key */
@@ -168,7 +169,7 @@ static void more_keys_than_a_ring_has_are_refused(void **state)
         strcat(text, entry);
     }
     strcat(text, "]");
-    struct rf_error err = {0};
+    struct rf_error err = {};
     struct rf_keyring *keyring;
     assert_int_equal(parse(text, &keyring, &err), RF_ELIMIT);
     assert_non_null(strstr(err.text, "entry 17: the keyring is full (16 keys)"));
@@ -181,13 +182,13 @@ static void what_is_saved_is_what_is_loaded_and_only_for_its_owner(void **state)
     struct rf_keyring *keyring =
         RING("0123456789abcdef", "0123456789abcdef01234567", "0123456789abcdef0123456789abcdef");
     mode_t before = umask(0);
-    assert_int_equal(rf_keyring_file_save(path, keyring, NULL), 0);
+    assert_int_equal(rf_keyring_file_save(path, keyring, nullptr), 0);
     umask(before);
     struct stat stat_of;
     assert_int_equal(stat(path, &stat_of), 0);
     assert_int_equal(stat_of.st_mode & 07777, 0600);
     struct rf_keyring *loaded;
-    assert_int_equal(rf_keyring_file_load(path, &loaded, NULL), 0);
+    assert_int_equal(rf_keyring_file_load(path, &loaded, nullptr), 0);
     assert_int_equal(rf_keyring_count(loaded), 3);
     for (size_t i = 0; i < 3; i++) {
         assert_true(rf_slice_equal(rf_keyring_key(keyring, i), rf_keyring_key(loaded, i)));
@@ -200,7 +201,7 @@ static void the_text_is_the_one_that_serf_writes(void **state)
 {
     (void)state;
     struct rf_keyring *keyring = RING("0123456789abcdef", "0123456789abcdef01234567");
-    assert_int_equal(rf_keyring_file_save(path, keyring, NULL), 0);
+    assert_int_equal(rf_keyring_file_save(path, keyring, nullptr), 0);
     char text[256] = "";
     int fd = open(path, O_RDONLY);
     assert_true(read(fd, text, sizeof(text) - 1) > 0);
@@ -212,10 +213,10 @@ static void the_text_is_the_one_that_serf_writes(void **state)
 /* Loads, which must fail so; the error names the file. */
 static void assert_refused(int code, const char *expected)
 {
-    struct rf_error err = {0};
+    struct rf_error err = {};
     struct rf_keyring *keyring;
     assert_int_equal(rf_keyring_file_load(path, &keyring, &err), code);
-    if (strstr(err.text, expected) == NULL || strstr(err.text, path) == NULL) {
+    if (strstr(err.text, expected) == nullptr || strstr(err.text, path) == nullptr) {
         fail_msg("\"%s\", expected \"%s\" and \"%s\"", err.text, expected, path);
     }
 }
@@ -233,16 +234,16 @@ static void a_file_that_others_may_read_is_refused(void **state)
     }
     struct rf_keyring *keyring;
     write_file("[\"" KEY_16 "\"]", 0400);
-    assert_int_equal(rf_keyring_file_load(path, &keyring, NULL), 0);
+    assert_int_equal(rf_keyring_file_load(path, &keyring, nullptr), 0);
     rf_keyring_free(keyring);
 }
 
 static int load_as_nobody(mode_t mode)
 {
-    struct rf_keyring *keyring = NULL;
+    struct rf_keyring *keyring = nullptr;
     write_file("[\"" KEY_16 "\"]", mode);
     assert_int_equal(seteuid(65534), 0);
-    const int code = rf_keyring_file_load(path, &keyring, NULL);
+    const int code = rf_keyring_file_load(path, &keyring, nullptr);
     assert_int_equal(seteuid(0), 0);
     rf_keyring_free(keyring);
     return code;
@@ -293,7 +294,7 @@ static void a_disk_that_is_full_leaves_the_file_as_it_was(void **state)
     assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
     for (rlim_t limit = 0; limit < 38; limit++) {
         const struct rlimit small = {limit, before.rlim_max};
-        struct rf_error err = {0};
+        struct rf_error err = {};
         assert_int_equal(setrlimit(RLIMIT_FSIZE, &small), 0);
         int code = rf_keyring_file_save(path, keyring, &err);
         assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
@@ -302,21 +303,21 @@ static void a_disk_that_is_full_leaves_the_file_as_it_was(void **state)
         glob_t found;
         char pattern[sizeof(path) + 2];
         snprintf(pattern, sizeof(pattern), "%s.*", path);
-        assert_int_equal(glob(pattern, 0, NULL, &found), GLOB_NOMATCH);
+        assert_int_equal(glob(pattern, 0, nullptr, &found), GLOB_NOMATCH);
         struct rf_keyring *loaded;
-        assert_int_equal(rf_keyring_file_load(path, &loaded, NULL), 0);
+        assert_int_equal(rf_keyring_file_load(path, &loaded, nullptr), 0);
         assert_int_equal(rf_keyring_key(loaded, 0).size, 16);
         rf_keyring_free(loaded);
     }
     (void)signal(SIGXFSZ, handler);
-    assert_int_equal(rf_keyring_file_save(path, keyring, NULL), 0);
+    assert_int_equal(rf_keyring_file_save(path, keyring, nullptr), 0);
     rf_keyring_free(keyring);
 }
 
 static void a_directory_that_is_gone_is_an_error_that_names_the_file(void **state)
 {
     (void)state;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     struct rf_keyring *keyring = RING("0123456789abcdef01234567");
     assert_int_equal(rf_keyring_file_save("/nowhere/at/all/keys", keyring, &err), -ENOENT);
     assert_non_null(strstr(err.text, "keyring file '/nowhere/at/all/keys': not written: "));
@@ -330,9 +331,9 @@ static void what_an_earlier_end_left_behind_is_in_nobodys_way(void **state)
     int fd = open(temporary, O_WRONLY | O_CREAT, 0644);
     assert_int_equal(write(fd, "half of a", 9), 9);
     close(fd);
-    assert_int_equal(rf_keyring_file_save(path, keyring, NULL), 0);
+    assert_int_equal(rf_keyring_file_save(path, keyring, nullptr), 0);
     struct rf_keyring *loaded;
-    assert_int_equal(rf_keyring_file_load(path, &loaded, NULL), 0);
+    assert_int_equal(rf_keyring_file_load(path, &loaded, nullptr), 0);
     rf_keyring_free(loaded);
     rf_keyring_free(keyring);
 }
@@ -344,15 +345,16 @@ static void a_link_stays_one_and_its_file_is_replaced(void **state)
     struct stat stat_of;
     snprintf(target, sizeof(target), "%s/target", directory);
     struct rf_keyring *keyring = RING("0123456789abcdef01234567");
-    assert_int_equal(rf_keyring_file_save(target, keyring, NULL), 0);
+    assert_int_equal(rf_keyring_file_save(target, keyring, nullptr), 0);
     assert_int_equal(symlink("target", path), 0);
-    assert_int_equal(rf_keyring_use(keyring, rf_slice_text("0123456789abcdef01234567"), NULL), 0);
-    assert_int_equal(rf_keyring_add(keyring, rf_slice_text("0123456789abcdef"), NULL), 0);
-    assert_int_equal(rf_keyring_file_save(path, keyring, NULL), 0);
+    assert_int_equal(rf_keyring_use(keyring, rf_slice_text("0123456789abcdef01234567"), nullptr),
+                     0);
+    assert_int_equal(rf_keyring_add(keyring, rf_slice_text("0123456789abcdef"), nullptr), 0);
+    assert_int_equal(rf_keyring_file_save(path, keyring, nullptr), 0);
     assert_int_equal(lstat(path, &stat_of), 0);
     assert_true(S_ISLNK(stat_of.st_mode));
     struct rf_keyring *loaded;
-    assert_int_equal(rf_keyring_file_load(target, &loaded, NULL), 0);
+    assert_int_equal(rf_keyring_file_load(target, &loaded, nullptr), 0);
     assert_int_equal(rf_keyring_count(loaded), 2);
     rf_keyring_free(loaded);
     rf_keyring_free(keyring);
@@ -365,9 +367,9 @@ static void a_copy_changes_alone_until_it_is_swapped_in(void **state)
     struct rf_keyring *keyring = RING("0123456789abcdef");
     struct rf_keyring *copy;
     rf_keyring_set_verify(keyring, false, true);
-    assert_int_equal(rf_keyring_copy(keyring, &copy, NULL), 0);
+    assert_int_equal(rf_keyring_copy(keyring, &copy, nullptr), 0);
     assert_false(rf_keyring_verifies_incoming(copy));
-    assert_int_equal(rf_keyring_add(copy, rf_slice_text("0123456789abcdef01234567"), NULL), 0);
+    assert_int_equal(rf_keyring_add(copy, rf_slice_text("0123456789abcdef01234567"), nullptr), 0);
     assert_int_equal(rf_keyring_count(keyring), 1);
     rf_keyring_swap(keyring, copy);
     assert_int_equal(rf_keyring_count(keyring), 2);
@@ -397,5 +399,5 @@ int main(void)
         file_test(a_link_stays_one_and_its_file_is_replaced),
         cmocka_unit_test(a_copy_changes_alone_until_it_is_swapped_in),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

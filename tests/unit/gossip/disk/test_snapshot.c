@@ -42,7 +42,7 @@ static void added(struct file *file, size_t size)
 /* One record of each kind, and two members with either size of ip. */
 static void sample(struct file *file)
 {
-    *file = (struct file){0};
+    *file = (struct file){};
     struct rf_snapshot_clocks clocks = {11, 22, 33};
     struct rf_address a = address_of("a");
     struct rf_address b = {.ip = {0x20, 1, 0xd, 0xb8, [15] = 9}, .ip_size = 16, .port = 1};
@@ -190,12 +190,12 @@ static struct rf_snapshot saved;
 static struct rf_serf *node_new(const char *name, const struct rf_snapshot *restore)
 {
     struct rf_serf_config config;
-    struct rf_serf *serf = NULL;
+    struct rf_serf *serf = nullptr;
     rf_serf_config_init(&config, RF_GOSSIP_LAN);
     config.swim.name = name;
     config.swim.address = address_of(name);
     config.restore = restore;
-    assert_int_equal(rf_serf_new(&config, 5, S, &serf, NULL), 0);
+    assert_int_equal(rf_serf_new(&config, 5, S, &serf, nullptr), 0);
     rf_serf_check(serf);
     return serf;
 }
@@ -265,7 +265,7 @@ static int discard_saved(void **state)
 static void a_restored_node_goes_on_with_clocks_and_incarnation(void **state)
 {
     (void)state;
-    struct rf_serf *serf = node_new("me", NULL);
+    struct rf_serf *serf = node_new("me", nullptr);
     hear_intent(serf, false, "other", 40);
     struct rf_message suspect = {
         .type = RF_MESSAGE_SUSPECT,
@@ -291,9 +291,9 @@ static void a_restored_node_goes_on_with_clocks_and_incarnation(void **state)
 static void a_restored_node_is_believed_where_it_is_remembered_dead(void **state)
 {
     (void)state;
-    struct rf_serf *me = node_new("me", NULL);
+    struct rf_serf *me = node_new("me", nullptr);
     save(me);
-    struct rf_serf *other = node_new("other", NULL);
+    struct rf_serf *other = node_new("other", nullptr);
     hear_alive(other, S, "me");
     struct rf_message dead = {
         .type = RF_MESSAGE_DEAD,
@@ -330,7 +330,7 @@ static void an_incarnation_at_its_end_does_not_keep_a_node_from_starting(void **
 static void members_alive_and_failed_are_saved_and_become_contacts(void **state)
 {
     (void)state;
-    struct rf_serf *serf = node_new("me", NULL);
+    struct rf_serf *serf = node_new("me", nullptr);
     hear_alive(serf, S, "alive");
     hear_alive(serf, S, "failed");
     hear_alive(serf, S, "gone");
@@ -369,7 +369,7 @@ static void members_alive_and_failed_are_saved_and_become_contacts(void **state)
 static void a_contact_ends_as_a_member_or_by_leaving(void **state)
 {
     (void)state;
-    struct rf_serf *serf = node_new("me", NULL);
+    struct rf_serf *serf = node_new("me", nullptr);
     hear_alive(serf, S, "a");
     hear_alive(serf, S, "b");
     save(serf);
@@ -400,7 +400,7 @@ static size_t calls(struct rf_serf *serf, uint64_t from_ns, uint64_t until_ns)
 static void previous_nodes_are_contacted_and_kept_while_alone(void **state)
 {
     (void)state;
-    struct rf_serf *serf = node_new("me", NULL);
+    struct rf_serf *serf = node_new("me", nullptr);
     hear_alive(serf, S, "a");
     save(serf);
     serf = node_new("me", &saved);
@@ -417,7 +417,7 @@ static void previous_nodes_are_contacted_and_kept_while_alone(void **state)
 static void who_is_alone_remembers_the_failed_beyond_their_time(void **state)
 {
     (void)state;
-    struct rf_serf *serf = node_new("me", NULL);
+    struct rf_serf *serf = node_new("me", nullptr);
     hear_alive(serf, S, "a");
     struct rf_message dead = {
         .type = RF_MESSAGE_DEAD,
@@ -429,21 +429,21 @@ static void who_is_alone_remembers_the_failed_beyond_their_time(void **state)
     hear_alive(serf, 30 * HOUR, "b");
     rf_serf_tick(serf, 30 * HOUR + 16 * S);
     drain(serf);
-    assert_false(rf_serf_member_find(serf, "a", 1, &(struct rf_serf_member_view){0}));
+    assert_false(rf_serf_member_find(serf, "a", 1, &(struct rf_serf_member_view){}));
     rf_serf_free(serf);
 }
 
 static void what_was_seen_before_a_restart_is_not_new_after_it(void **state)
 {
     (void)state;
-    struct rf_serf *serf = node_new("me", NULL);
-    assert_true(rf_serf_event_new(serf, 20, rf_slice_text("deploy"), rf_slice(NULL, 0)));
+    struct rf_serf *serf = node_new("me", nullptr);
+    assert_true(rf_serf_event_new(serf, 20, rf_slice_text("deploy"), rf_slice(nullptr, 0)));
     assert_true(rf_serf_query_new(serf, 30, 5));
     save(serf);
     serf = node_new("me", &saved);
-    assert_false(rf_serf_event_new(serf, 20, rf_slice_text("deploy"), rf_slice(NULL, 0)));
+    assert_false(rf_serf_event_new(serf, 20, rf_slice_text("deploy"), rf_slice(nullptr, 0)));
     assert_false(rf_serf_query_new(serf, 30, 5));
-    assert_true(rf_serf_event_new(serf, 21, rf_slice_text("deploy"), rf_slice(NULL, 0)));
+    assert_true(rf_serf_event_new(serf, 21, rf_slice_text("deploy"), rf_slice(nullptr, 0)));
     assert_true(rf_serf_query_new(serf, 31, 5));
     rf_serf_free(serf);
 }
@@ -471,5 +471,5 @@ int main(void)
         cmocka_unit_test_teardown(what_was_seen_before_a_restart_is_not_new_after_it,
                                   discard_saved),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -27,28 +27,29 @@
 static char path[64];
 static struct rf_data_dir dir;
 static struct rf_gossip_counters counters;
-static const struct rf_log no_log = {0};
+static const struct rf_log no_log = {};
 static struct rf_snapshot loaded;
 static struct rf_snapshot_file *file;
 
 static void open_file(void)
 {
     memset(&counters, 0, sizeof(counters));
-    assert_int_equal(rf_snapshot_file_open(&dir, &no_log, &counters, 1, &loaded, &file, NULL), 0);
+    assert_int_equal(rf_snapshot_file_open(&dir, &no_log, &counters, 1, &loaded, &file, nullptr),
+                     0);
 }
 
 static void close_file(struct rf_snapshot_batch *last)
 {
     rf_snapshot_file_close(file, last);
     rf_snapshot_fini(&loaded);
-    file = NULL;
+    file = nullptr;
 }
 
 static int setup(void **state)
 {
     (void)state;
     strcpy(path, "/tmp/rf-snapshot-XXXXXX");
-    if (mkdtemp(path) == NULL || rf_data_dir_open(path, &dir, NULL) < 0) {
+    if (mkdtemp(path) == nullptr || rf_data_dir_open(path, &dir, nullptr) < 0) {
         return -1;
     }
     open_file();
@@ -59,8 +60,8 @@ static int teardown(void **state)
 {
     (void)state;
     const char *const names[] = {"lock", "members.snapshot", "members.snapshot.new"};
-    if (file != NULL) {
-        close_file(NULL);
+    if (file != nullptr) {
+        close_file(nullptr);
     }
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         (void)unlinkat(dir.fd, names[i], 0);
@@ -88,7 +89,7 @@ static bool reaches(const struct rf_counter *counter, uint64_t value)
 {
     const struct timespec step = {.tv_nsec = 1000000};
     for (int i = 0; i < 60000 && rf_counter_get(counter) < value; i++) {
-        (void)nanosleep(&step, NULL);
+        (void)nanosleep(&step, nullptr);
     }
     return rf_counter_get(counter) >= value;
 }
@@ -128,7 +129,7 @@ static void a_file_that_has_doubled_is_written_anew(void **state)
                          RF_SNAPSHOT_COMPACT_SIZE + RF_SNAPSHOT_BATCH_SIZE);
     rf_snapshot_file_submit(file, members(0, 10, true));
     assert_true(reaches(&counters.snapshot_compactions, 2));
-    close_file(NULL);
+    close_file(nullptr);
     open_file();
     assert_int_equal(loaded.previous.count, 10);
     assert_int_equal(loaded.records_count, 10);
@@ -149,7 +150,7 @@ static void a_full_disk_is_counted_and_a_full_snapshot_follows(void **state)
     rf_snapshot_file_submit(file, members(6, 1, false)); /* is passed over */
     const struct timespec step = {.tv_nsec = 10000000};
     for (int i = 0; i < 500 && !rf_snapshot_file_wants_full(file); i++) {
-        (void)nanosleep(&step, NULL);
+        (void)nanosleep(&step, nullptr);
     }
     rf_snapshot_file_submit(file, members(0, 7, true));
     bool has_failed_again = reaches(&counters.snapshot_errors, 2);
@@ -171,7 +172,7 @@ static void what_is_behind_the_largest_size_is_not_read(void **state)
 {
     (void)state;
     rf_snapshot_file_submit(file, members(0, 3, true));
-    close_file(NULL);
+    close_file(nullptr);
     int fd = openat(dir.fd, "members.snapshot", O_WRONLY | O_CLOEXEC);
     assert_true(fd >= 0);
     assert_int_equal(ftruncate(fd, (off_t)1 << 40), 0); /* a sparse file */
@@ -185,7 +186,7 @@ static void a_directory_is_locked_by_one_process_and_names_its_process(void **st
 {
     (void)state;
     struct rf_data_dir other;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     char expected[128];
     (void)snprintf(expected, sizeof(expected),
                    "data directory '%s' is in use by process %ld: each registry needs its own",
@@ -208,7 +209,7 @@ static void lost_events_make_the_node_save_a_full_snapshot(void **state)
     rf_serf_config_init(&config, RF_GOSSIP_LAN);
     config.swim.name = gossip.name;
     config.swim.address = (struct rf_address){.ip = {10, 0, 0, 2}, .ip_size = 4, .port = 7946};
-    assert_int_equal(rf_serf_new(&config, 1, 1, &gossip.serf, NULL), 0);
+    assert_int_equal(rf_serf_new(&config, 1, 1, &gossip.serf, nullptr), 0);
     gossip.snapshot.file = file;
 
     rf_driver_snapshot_lost(&gossip);
@@ -234,5 +235,5 @@ int main(void)
         CASE(what_is_behind_the_largest_size_is_not_read),
         CASE(a_directory_is_locked_by_one_process_and_names_its_process),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

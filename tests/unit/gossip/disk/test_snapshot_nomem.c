@@ -17,7 +17,7 @@
 #include "gossip/disk/snapshot_file.h"
 #include "tests/support/failing_alloc.h"
 
-static const struct rf_log no_log = {0};
+static const struct rf_log no_log = {};
 static struct rf_data_dir dir;
 static struct rf_gossip_counters counters;
 
@@ -35,21 +35,22 @@ static void what_there_is_no_memory_to_read_is_not_taken_for_nothing(void **stat
     (void)state;
     char path[] = "/tmp/rf-snapshot-XXXXXX";
     struct rf_snapshot loaded;
-    struct rf_snapshot_file *file = NULL;
+    struct rf_snapshot_file *file = nullptr;
     assert_non_null(mkdtemp(path));
-    assert_int_equal(rf_data_dir_open(path, &dir, NULL), 0);
-    assert_int_equal(rf_snapshot_file_open(&dir, &no_log, &counters, 1, &loaded, &file, NULL), 0);
+    assert_int_equal(rf_data_dir_open(path, &dir, nullptr), 0);
+    assert_int_equal(rf_snapshot_file_open(&dir, &no_log, &counters, 1, &loaded, &file, nullptr),
+                     0);
     rf_snapshot_file_close(file, one_member());
     rf_snapshot_fini(&loaded);
     bool has_failed = true;
     for (size_t number = 1; has_failed; number++) {
         failing_alloc_in = number;
-        int code = rf_snapshot_file_open(&dir, &no_log, &counters, 1, &loaded, &file, NULL);
+        int code = rf_snapshot_file_open(&dir, &no_log, &counters, 1, &loaded, &file, nullptr);
         has_failed = failing_alloc_in == 0;
         failing_alloc_in = 0;
         if (code == 0) {
             assert_int_equal(loaded.previous.count, 1);
-            rf_snapshot_file_close(file, NULL);
+            rf_snapshot_file_close(file, nullptr);
             rf_snapshot_fini(&loaded);
         } else {
             assert_int_equal(code, -ENOMEM);
@@ -66,5 +67,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_there_is_no_memory_to_read_is_not_taken_for_nothing),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -57,21 +57,21 @@ static void an_envelope_holds_a_message(void **state)
     (void)state;
     static struct rf_packet packet;
     const uint64_t key[2] = {rf_random_seed(), rf_random_seed()};
-    struct rf_envelope envelope = {0};
-    assert_int_equal(rf_keyring_new(&envelope.keyring, NULL), 0);
-    assert_int_equal(rf_keyring_add(envelope.keyring, rf_slice(key, sizeof(key)), NULL), 0);
+    struct rf_envelope envelope = {};
+    assert_int_equal(rf_keyring_new(&envelope.keyring, nullptr), 0);
+    assert_int_equal(rf_keyring_add(envelope.keyring, rf_slice(key, sizeof(key)), nullptr), 0);
     for (int version = RF_CRYPT_VERSION_PADDED; version <= RF_CRYPT_VERSION; version++) {
         uint8_t blob[128];
-        int size = rf_crypt_seal(envelope.keyring, version, NULL, rf_slice(NULL, 0),
-                                 (struct rf_crypt_data){0}, blob, sizeof(blob));
+        int size = rf_crypt_seal(envelope.keyring, version, nullptr, rf_slice(nullptr, 0),
+                                 (struct rf_crypt_data){}, blob, sizeof(blob));
         assert_true(size > 0);
         assert_int_equal(rf_packet_open(&packet, &envelope, blob, (size_t)size), RF_EMALFORMED);
 
         size_t blob_size = rf_crypt_sealed_size(version, 0);
         uint8_t frame[5 + 128] = {RF_MESSAGE_ENCRYPT, 0, 0, 0, (uint8_t)blob_size};
         struct rf_crypt_data data = {.first = rf_slice(frame, 5)};
-        size = rf_crypt_seal(envelope.keyring, version, NULL, rf_slice(NULL, 0), data, frame + 5,
-                             sizeof(frame) - 5);
+        size = rf_crypt_seal(envelope.keyring, version, nullptr, rf_slice(nullptr, 0), data,
+                             frame + 5, sizeof(frame) - 5);
         assert_int_equal(size, blob_size);
         size_t memory_peak;
         assert_int_equal(stream_verdict(&envelope, frame, 5 + blob_size, &memory_peak),
@@ -90,7 +90,8 @@ static void decompression_gives_at_least_one_byte(void **state)
         assert_true(codes_size > 0);
         const struct rf_compress compress = {.algo = RF_COMPRESS_ALGO_LZW,
                                              .buf = rf_slice(codes, (size_t)codes_size)};
-        assert_int_equal(rf_compress_inflate(&compress, NULL, 16), size == 1 ? 1 : RF_EMALFORMED);
+        assert_int_equal(rf_compress_inflate(&compress, nullptr, 16),
+                         size == 1 ? 1 : RF_EMALFORMED);
     }
 }
 
@@ -101,5 +102,5 @@ int main(void)
         cmocka_unit_test(an_envelope_holds_a_message),
         cmocka_unit_test(decompression_gives_at_least_one_byte),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -175,7 +175,7 @@ static void plaintext_is_taken_with_keys_only_if_incoming_is_not_verified(void *
     assert_false(packet.is_encrypted);
     /* Outgoing off: sent as it is. */
     uint8_t data[128];
-    const struct rf_packet_options options = {0};
+    const struct rf_packet_options options = {};
     assert_int_equal(seal(&cluster.envelope, &options, data, sizeof(data)), sizeof(nack));
     assert_int_equal(rf_packet_overhead(&cluster.envelope), 0);
     rf_keyring_set_verify(cluster.envelope.keyring, true, true);
@@ -190,7 +190,7 @@ static void labels_must_be_ours_or_absent_behind_a_proxy(void **state)
     struct cluster cluster;
     cluster_init(&cluster, "K16", true);
     uint8_t data[128];
-    const struct rf_packet_options options = {0};
+    const struct rf_packet_options options = {};
     int size = seal(&cluster.envelope, &options, data, sizeof(data));
     assert_int_equal(size, sizeof(nack) + rf_packet_overhead(&cluster.envelope));
     assert_int_equal(rf_packet_overhead(&cluster.envelope), 2 + 11 + 29);
@@ -214,7 +214,7 @@ static void sealing_needs_exactly_the_space_that_it_uses(void **state)
     (void)state;
     for (int variant = 0; variant < 32; variant++) {
         struct cluster cluster;
-        cluster_init(&cluster, variant & 1 ? "K24" : NULL, (variant & 2) != 0);
+        cluster_init(&cluster, variant & 1 ? "K24" : nullptr, (variant & 2) != 0);
         struct rf_packet_options options = {.compress = (variant & 4) != 0,
                                             .crc = (variant & 8) != 0,
                                             .use_version_0 = (variant & 16) != 0};
@@ -237,7 +237,7 @@ static void nonces_are_never_the_same(void **state)
     (void)state;
     struct cluster cluster;
     cluster_init(&cluster, "K32", false);
-    const struct rf_packet_options options = {0};
+    const struct rf_packet_options options = {};
     uint8_t a[128];
     uint8_t b[128];
     assert_true(seal(&cluster.envelope, &options, a, sizeof(a)) > 0);
@@ -252,43 +252,43 @@ static void keyring_keeps_its_order_and_never_loses_the_primary(void **state)
 {
     (void)state;
     struct rf_keyring *keyring;
-    assert_int_equal(rf_keyring_new(&keyring, NULL), 0);
-    assert_int_equal(rf_keyring_count(NULL), 0);
+    assert_int_equal(rf_keyring_new(&keyring, nullptr), 0);
+    assert_int_equal(rf_keyring_count(nullptr), 0);
     assert_false(rf_keyring_encrypts_outgoing(keyring));
     assert_false(rf_keyring_verifies_incoming(keyring));
     struct rf_slice k16 = vectors_key("K16");
     struct rf_slice k24 = vectors_key("K24");
     struct rf_slice k32 = vectors_key("K32");
-    assert_int_equal(rf_keyring_add(keyring, k16, NULL), 0);
-    assert_int_equal(rf_keyring_add(keyring, k24, NULL), 0);
-    assert_int_equal(rf_keyring_add(keyring, k16, NULL), 0);
+    assert_int_equal(rf_keyring_add(keyring, k16, nullptr), 0);
+    assert_int_equal(rf_keyring_add(keyring, k24, nullptr), 0);
+    assert_int_equal(rf_keyring_add(keyring, k16, nullptr), 0);
     assert_int_equal(rf_keyring_count(keyring), 2);
     assert_true(rf_keyring_encrypts_outgoing(keyring));
-    assert_int_equal(rf_keyring_use(keyring, k32, NULL), -ENOENT);
-    assert_int_equal(rf_keyring_add(keyring, k32, NULL), 0);
-    assert_int_equal(rf_keyring_use(keyring, k32, NULL), 0);
+    assert_int_equal(rf_keyring_use(keyring, k32, nullptr), -ENOENT);
+    assert_int_equal(rf_keyring_add(keyring, k32, nullptr), 0);
+    assert_int_equal(rf_keyring_use(keyring, k32, nullptr), 0);
     const struct rf_slice order[] = {k32, k16, k24};
     for (size_t i = 0; i < 3; i++) {
         assert_true(rf_slice_equal(rf_keyring_key(keyring, i), order[i]));
     }
-    struct rf_error err = {0};
+    struct rf_error err = {};
     assert_int_equal(rf_keyring_remove(keyring, k32, &err), -EBUSY);
     assert_non_null(strstr(err.text, "primary"));
-    assert_int_equal(rf_keyring_remove(keyring, k16, NULL), 0);
-    assert_int_equal(rf_keyring_remove(keyring, k16, NULL), 0);
+    assert_int_equal(rf_keyring_remove(keyring, k16, nullptr), 0);
+    assert_int_equal(rf_keyring_remove(keyring, k16, nullptr), 0);
     assert_int_equal(rf_keyring_count(keyring), 2);
     assert_true(rf_slice_equal(rf_keyring_key(keyring, 1), k24));
     rf_keyring_free(keyring);
-    rf_keyring_free(NULL);
+    rf_keyring_free(nullptr);
 }
 
 static void keyring_refuses_other_sizes_and_too_many_keys(void **state)
 {
     (void)state;
     struct rf_keyring *keyring;
-    uint8_t key[33] = {0};
-    struct rf_error err = {0};
-    assert_int_equal(rf_keyring_new(&keyring, NULL), 0);
+    uint8_t key[33] = {};
+    struct rf_error err = {};
+    assert_int_equal(rf_keyring_new(&keyring, nullptr), 0);
     for (size_t size = 0; size <= sizeof(key); size++) {
         bool is_right = size == 16 || size == 24 || size == 32;
         assert_int_equal(rf_keyring_add(keyring, rf_slice(key, size), &err),
@@ -297,10 +297,10 @@ static void keyring_refuses_other_sizes_and_too_many_keys(void **state)
     assert_string_equal(err.text, "key of 33 bytes, allowed 16, 24 or 32");
     for (size_t i = rf_keyring_count(keyring); i < RF_KEYS_MAX; i++) {
         key[0]++;
-        assert_int_equal(rf_keyring_add(keyring, rf_slice(key, 16), NULL), 0);
+        assert_int_equal(rf_keyring_add(keyring, rf_slice(key, 16), nullptr), 0);
     }
     key[0]++;
-    assert_int_equal(rf_keyring_add(keyring, rf_slice(key, 16), NULL), RF_ELIMIT);
+    assert_int_equal(rf_keyring_add(keyring, rf_slice(key, 16), nullptr), RF_ELIMIT);
     rf_keyring_free(keyring);
 }
 
@@ -311,16 +311,16 @@ static void any_key_of_the_ring_opens_and_only_the_primary_seals(void **state)
     struct cluster both;
     cluster_init(&one, "K16B", false);
     cluster_init(&both, "K32", false);
-    const struct rf_packet_options options = {0};
+    const struct rf_packet_options options = {};
     uint8_t data[128];
     int size = seal(&one.envelope, &options, data, sizeof(data));
     assert_true(size > 0);
     assert_int_equal(rf_packet_open(&packet, &both.envelope, data, (size_t)size), RF_EAUTH);
-    assert_int_equal(rf_keyring_add(both.envelope.keyring, vectors_key("K16B"), NULL), 0);
+    assert_int_equal(rf_keyring_add(both.envelope.keyring, vectors_key("K16B"), nullptr), 0);
     assert_int_equal(rf_packet_open(&packet, &both.envelope, data, (size_t)size), 0);
     size = seal(&both.envelope, &options, data, sizeof(data));
     assert_int_equal(rf_packet_open(&packet, &one.envelope, data, (size_t)size), RF_EAUTH);
-    assert_int_equal(rf_keyring_use(both.envelope.keyring, vectors_key("K16B"), NULL), 0);
+    assert_int_equal(rf_keyring_use(both.envelope.keyring, vectors_key("K16B"), nullptr), 0);
     size = seal(&both.envelope, &options, data, sizeof(data));
     assert_int_equal(rf_packet_open(&packet, &one.envelope, data, (size_t)size), 0);
     cluster_fini(&one);
@@ -346,13 +346,13 @@ static void padding_that_lies_is_refused(void **state)
         {17, 17, RF_EMALFORMED},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        uint8_t plain[32] = {0};
+        uint8_t plain[32] = {};
         plain[30] = cases[i].before;
         plain[31] = cases[i].last;
         uint8_t blob[32 + RF_CRYPT_OVERHEAD];
         uint8_t opened[sizeof(blob)];
-        struct rf_crypt_data none = {0};
-        int size = rf_crypt_seal(cluster.envelope.keyring, RF_CRYPT_VERSION, NULL,
+        struct rf_crypt_data none = {};
+        int size = rf_crypt_seal(cluster.envelope.keyring, RF_CRYPT_VERSION, nullptr,
                                  rf_slice(plain, sizeof(plain)), none, blob, sizeof(blob));
         assert_int_equal(size, sizeof(blob));
         blob[0] = RF_CRYPT_VERSION_PADDED;
@@ -380,5 +380,5 @@ int main(void)
         cmocka_unit_test(any_key_of_the_ring_opens_and_only_the_primary_seals),
         cmocka_unit_test(padding_that_lies_is_refused),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

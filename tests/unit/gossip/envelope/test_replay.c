@@ -16,7 +16,7 @@ enum { ENTRIES = 1024 };
 
 static bool see(struct rf_replay *replay, uint64_t number)
 {
-    uint8_t nonce[RF_NONCE_SIZE] = {0};
+    uint8_t nonce[RF_NONCE_SIZE] = {};
     memcpy(nonce, &number, sizeof(number));
     return rf_replay_is_new(replay, nonce);
 }
@@ -68,5 +68,5 @@ int main(void)
         cmocka_unit_test(the_last_nonces_are_always_known),
         cmocka_unit_test(what_is_twice_as_old_is_removed_and_memory_stays),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

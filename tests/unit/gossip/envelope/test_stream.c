@@ -67,7 +67,7 @@ static void streams_fed_byte_by_byte_end_with_their_last_byte(void **state)
 {
     (void)state;
     int count = 0;
-    for (struct vector *at = NULL; (at = vectors_next("", at)) != NULL;) {
+    for (struct vector *at = nullptr; (at = vectors_next("", at)) != nullptr;) {
         if (!is_good_stream(at)) {
             continue;
         }
@@ -89,7 +89,7 @@ static void streams_fed_byte_by_byte_end_with_their_last_byte(void **state)
 static void streams_cut_anywhere_ask_for_more_and_go_on_with_the_rest(void **state)
 {
     (void)state;
-    for (struct vector *at = NULL; (at = vectors_next("", at)) != NULL;) {
+    for (struct vector *at = nullptr; (at = vectors_next("", at)) != nullptr;) {
         if (!is_good_stream(at)) {
             continue;
         }
@@ -272,7 +272,7 @@ static void streams_hold_no_more_than_they_may(void **state)
     uint8_t *message = malloc(BODY + 64);
     uint8_t *sealed = malloc(2 * BODY);
     uint8_t *body = calloc(1, BODY);
-    assert_true(message != NULL && sealed != NULL && body != NULL);
+    assert_true(message != nullptr && sealed != nullptr && body != nullptr);
     for (size_t i = 0; i < BODY; i++) {
         body[i] = (uint8_t)(i * i / 77);
     }
@@ -316,7 +316,7 @@ static void streams_are_not_unpacked_beyond_a_ratio(void **state)
     for (size_t i = 0; i < 2; i++) {
         uint8_t *zeros = calloc(1, sizes[i]);
         uint8_t *out = malloc(65536);
-        assert_true(zeros != NULL && out != NULL);
+        assert_true(zeros != nullptr && out != nullptr);
         struct rf_packer packer = rf_packer(zeros, sizes[i]);
         rf_pack_byte(&packer, RF_MESSAGE_USER);
         int rc = rf_compress_encode(&workspace, rf_slice(zeros, sizes[i]), out, 65536);
@@ -404,9 +404,9 @@ static void labels_are_for_requests_and_must_be_ours(void **state)
 {
     (void)state;
     struct cluster cluster;
-    cluster_init(&cluster, NULL, true);
+    cluster_init(&cluster, nullptr, true);
     static struct rf_lzw_workspace workspace;
-    struct rf_stream_options options = {0};
+    struct rf_stream_options options = {};
     uint8_t message[32];
     uint8_t data[128];
     struct rf_packer packer = rf_packer(message, sizeof(message));
@@ -451,7 +451,7 @@ static void sealing_needs_exactly_the_space_that_it_uses(void **state)
     message[0] = RF_MESSAGE_USER;
     for (int variant = 0; variant < 16; variant++) {
         struct cluster cluster;
-        cluster_init(&cluster, variant & 1 ? "K24" : NULL, (variant & 2) != 0);
+        cluster_init(&cluster, variant & 1 ? "K24" : nullptr, (variant & 2) != 0);
         struct rf_stream_options options = {.compress = (variant & 4) != 0,
                                             .use_version_0 = (variant & 8) != 0};
         size_t size_max = rf_stream_sealed_size_max(&cluster.envelope, &options, sizeof(message));
@@ -492,5 +492,5 @@ int main(void)
         cmocka_unit_test(plaintext_is_taken_with_keys_only_if_incoming_is_not_verified),
         cmocka_unit_test(sealing_needs_exactly_the_space_that_it_uses),
     };
-    return cmocka_run_group_tests(tests, NULL, close_parser);
+    return cmocka_run_group_tests(tests, nullptr, close_parser);
 }

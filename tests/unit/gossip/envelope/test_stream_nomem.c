@@ -54,8 +54,8 @@ static void streams_without_memory_are_closed_without_a_word(void **state)
 static void keyring_without_memory_says_so(void **state)
 {
     (void)state;
-    struct rf_keyring *keyring = NULL;
-    struct rf_error err = {0};
+    struct rf_keyring *keyring = nullptr;
+    struct rf_error err = {};
     failing_alloc_in = 1;
     assert_int_equal(rf_keyring_new(&keyring, &err), -ENOMEM);
     failing_alloc_in = 0;
@@ -69,5 +69,5 @@ int main(void)
         cmocka_unit_test(streams_without_memory_are_closed_without_a_word),
         cmocka_unit_test(keyring_without_memory_says_so),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

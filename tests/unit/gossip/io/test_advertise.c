@@ -39,9 +39,9 @@ static void assert_addr(const uint8_t *meta, size_t meta_size, const char *expec
 
 static struct rf_advertise place_with(const char *addr, const char *expected)
 {
-    struct rf_advertise location = {0};
+    struct rf_advertise location = {};
     uint8_t meta[RF_META_SIZE_MAX];
-    int size = rf_advertise_set_tags(&location, tags_with(addr), meta, &silent, NULL);
+    int size = rf_advertise_set_tags(&location, tags_with(addr), meta, &silent, nullptr);
     assert_true(size > 0);
     assert_addr(meta, (size_t)size, expected);
     return location;
@@ -52,8 +52,9 @@ static void look(struct rf_advertise *location, const char *expected)
 {
     uint8_t meta[RF_META_SIZE_MAX];
     size_t size = 0;
-    assert_int_equal(rf_advertise_poll(location, &no_peer, meta, &size, &silent), expected != NULL);
-    if (expected != NULL) {
+    assert_int_equal(rf_advertise_poll(location, &no_peer, meta, &size, &silent),
+                     expected != nullptr);
+    if (expected != nullptr) {
         assert_addr(meta, size, expected);
     }
 }
@@ -66,7 +67,7 @@ static void an_address_with_a_host_stays_as_it_is(void **state)
     for (size_t i = 0; i < sizeof(given) / sizeof(given[0]); i++) {
         struct rf_advertise location = place_with(given[i], given[i]);
         assert_false(location.clients.is_auto);
-        look(&location, NULL);
+        look(&location, nullptr);
     }
 }
 
@@ -75,10 +76,10 @@ static void a_network_that_comes_late_is_noticed(void **state)
     (void)state;
     network("");
     struct rf_advertise location = place_with(":80", "127.0.0.1:80");
-    look(&location, NULL);
+    look(&location, nullptr);
     network(DEVICE("eth0") ADDRESS("eth0", "10.0.0.5/24"));
     look(&location, "10.0.0.5:80");
-    look(&location, NULL);
+    look(&location, nullptr);
 }
 
 static void an_address_stays_as_long_as_the_host_has_it(void **state)
@@ -89,14 +90,14 @@ static void an_address_stays_as_long_as_the_host_has_it(void **state)
     /* Another way out, as a VPN is. */
     network(DEVICE("docker0") ADDRESS("docker0", "172.17.0.1/16"));
     network("ip route replace default via 172.17.0.2 && ");
-    look(&location, NULL);
+    look(&location, nullptr);
     network("ip addr del 10.0.0.5/24 dev eth0 && ");
     look(&location, "172.17.0.1:80");
 }
 
 static void count_lost(void *context, enum rf_log_level level, const char *line)
 {
-    *(int *)context += level == RF_LOG_WARN && strstr(line, "address_lost") != NULL;
+    *(int *)context += level == RF_LOG_WARN && strstr(line, "address_lost") != nullptr;
 }
 
 static void that_only_loopback_is_left_is_warned_of_once(void **state)
@@ -129,7 +130,7 @@ static void a_bridge_does_not_stand_in_while_the_network_is_away(void **state)
     network(DEVICE("eth0") ADDRESS("eth0", "10.0.0.5/24") "ip route add default via 10.0.0.1 && ");
     struct rf_advertise location = place_with(":80", "10.0.0.5:80");
     network("ip addr del 10.0.0.5/24 dev eth0 && ");
-    look(&location, NULL);
+    look(&location, nullptr);
     network(ADDRESS("eth0", "10.0.0.6/24") "ip route add default via 10.0.0.1 && ");
     look(&location, "10.0.0.6:80");
 }
@@ -146,8 +147,8 @@ static void tags_that_fit_only_without_a_host_are_refused(void **state)
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     int size = rf_tags_encode(tags, 2, &packer);
     assert_true(size > 0);
-    struct rf_advertise location = {0};
-    struct rf_error err = {0};
+    struct rf_advertise location = {};
+    struct rf_error err = {};
     assert_int_equal(
         rf_advertise_set_tags(&location, rf_slice(bytes, (size_t)size), meta, &silent, &err),
         RF_ELIMIT);
@@ -168,5 +169,5 @@ int main(int argc, char **argv)
                                own_network_clear),
         cmocka_unit_test_setup(tags_that_fit_only_without_a_host_are_refused, own_network_clear),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -65,14 +65,14 @@ static void profiles_have_the_constants_of_memberlist(void **state)
 static void settings_that_are_not_set_leave_the_profile_alone(void **state)
 {
     (void)state;
-    const struct rf_gossip_settings none = {0};
+    const struct rf_gossip_settings none = {};
     for (int profile = RF_GOSSIP_LAN; profile <= RF_GOSSIP_LOCAL; profile++) {
         struct rf_serf_config expected;
         struct rf_serf_config config;
         rf_serf_config_init(&expected, (enum rf_gossip_profile)profile);
         rf_serf_config_init(&config, (enum rf_gossip_profile)profile);
         assert_int_equal(
-            rf_gossip_settings_apply(&none, (enum rf_gossip_profile)profile, &config, NULL), 0);
+            rf_gossip_settings_apply(&none, (enum rf_gossip_profile)profile, &config, nullptr), 0);
         assert_memory_equal(&config, &expected, sizeof(config));
     }
 }
@@ -82,8 +82,8 @@ static void every_setting_goes_to_one_place_and_has_a_range(void **state)
     (void)state;
     for (size_t i = 0; i < RF_GOSSIP_SETTINGS_COUNT; i++) {
         const struct rf_gossip_setting_info *info = &rf_gossip_settings_info[i];
-        struct rf_gossip_settings settings = {0};
-        struct rf_error err = {0};
+        struct rf_gossip_settings settings = {};
+        struct rf_error err = {};
         assert_true(info->min <= info->max);
         for (int profile = 0; profile < RF_GOSSIP_PROFILES_COUNT; profile++) {
             assert_uint_in_range(info->defaults[profile], info->min, info->max);
@@ -98,12 +98,12 @@ static void every_setting_goes_to_one_place_and_has_a_range(void **state)
         assert_non_null(strstr(err.text, info->option));
 
         /* One more than the default is allowed for each, and changes one field only. */
-        struct rf_serf_config before = {0};
-        struct rf_serf_config after = {0};
-        const struct rf_gossip_settings none = {0};
-        assert_int_equal(rf_gossip_settings_apply(&none, RF_GOSSIP_LAN, &before, NULL), 0);
+        struct rf_serf_config before = {};
+        struct rf_serf_config after = {};
+        const struct rf_gossip_settings none = {};
+        assert_int_equal(rf_gossip_settings_apply(&none, RF_GOSSIP_LAN, &before, nullptr), 0);
         override(&settings, (enum rf_gossip_setting)i, info->defaults[RF_GOSSIP_LAN] + 1);
-        assert_int_equal(rf_gossip_settings_apply(&settings, RF_GOSSIP_LAN, &after, NULL), 0);
+        assert_int_equal(rf_gossip_settings_apply(&settings, RF_GOSSIP_LAN, &after, nullptr), 0);
         size_t first = 0;
         size_t last = 0;
         for (size_t at = 0; at < sizeof(after); at++) {
@@ -119,8 +119,8 @@ static void every_setting_goes_to_one_place_and_has_a_range(void **state)
 static void settings_that_do_not_go_together_are_refused(void **state)
 {
     (void)state;
-    struct rf_gossip_settings settings = {0};
-    struct rf_error err = {0};
+    struct rf_gossip_settings settings = {};
+    struct rf_error err = {};
     struct rf_serf_config config = {.members_max = 77};
     override(&settings, RF_SETTING_probe_timeout, 1000);
     assert_int_equal(rf_gossip_settings_apply(&settings, RF_GOSSIP_LAN, &config, &err), -EINVAL);
@@ -130,7 +130,7 @@ static void settings_that_do_not_go_together_are_refused(void **state)
     assert_int_equal(config.reconnect_interval_ns, 0);
     assert_int_equal(rf_gossip_settings_check(&settings, RF_GOSSIP_WAN, &err), 0);
 
-    settings = (struct rf_gossip_settings){0};
+    settings = (struct rf_gossip_settings){};
     override(&settings, RF_SETTING_reconnect_timeout, 29999);
     assert_int_equal(rf_gossip_settings_check(&settings, RF_GOSSIP_LAN, &err), -EINVAL);
     assert_string_equal(
@@ -142,8 +142,8 @@ static void profiles_are_told_by_name(void **state)
 {
     (void)state;
     enum rf_gossip_profile profile = RF_GOSSIP_LAN;
-    struct rf_error err = {0};
-    assert_int_equal(rf_gossip_profile_parse("wan", &profile, NULL), 0);
+    struct rf_error err = {};
+    assert_int_equal(rf_gossip_profile_parse("wan", &profile, nullptr), 0);
     assert_int_equal(profile, RF_GOSSIP_WAN);
     assert_int_equal(rf_gossip_profile_parse("moon", &profile, &err), -EINVAL);
     assert_string_equal(err.text, "profile 'moon': expected lan, wan or local");
@@ -152,7 +152,7 @@ static void profiles_are_told_by_name(void **state)
 static void leaving_is_given_the_time_that_its_settings_say(void **state)
 {
     (void)state;
-    struct rf_gossip_settings settings = {0};
+    struct rf_gossip_settings settings = {};
     assert_int_equal(rf_gossip_settings_leave_ms(&settings, RF_GOSSIP_LAN), 12000);
     override(&settings, RF_SETTING_broadcast_timeout, 60000);
     override(&settings, RF_SETTING_leave_propagate, 0);
@@ -169,5 +169,5 @@ int main(void)
         cmocka_unit_test(profiles_are_told_by_name),
         cmocka_unit_test(leaving_is_given_the_time_that_its_settings_say),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -22,7 +22,7 @@
 #define S UINT64_C(1000000000)
 
 static struct rf_gossip_counters counters;
-static const struct rf_log no_log = {0};
+static const struct rf_log no_log = {};
 static const struct rf_address own = {.ip = {10, 0, 0, 1}, .ip_size = 4, .port = 7946};
 static struct rf_serf *serf;
 static struct rf_joiner joiner;
@@ -43,10 +43,10 @@ static void begin(const char *const *seeds, size_t seeds_count, unsigned known_c
     rf_serf_config_init(&config, RF_GOSSIP_LAN);
     config.swim.name = "me";
     config.swim.address = own;
-    config.restore = known_count > 0 ? &snapshot : NULL;
-    assert_int_equal(rf_serf_new(&config, 7, S, &serf, NULL), 0);
+    config.restore = known_count > 0 ? &snapshot : nullptr;
+    assert_int_equal(rf_serf_new(&config, 7, S, &serf, nullptr), 0);
     rf_snapshot_fini(&snapshot);
-    assert_int_equal(rf_joiner_init(&joiner, seeds, seeds_count, NULL), 0);
+    assert_int_equal(rf_joiner_init(&joiner, seeds, seeds_count, nullptr), 0);
     rf_joiner_begin(&joiner, S, &own, &own, -1, &no_log, &counters, serf, 7);
 }
 
@@ -55,7 +55,7 @@ static int end(void **state)
     (void)state;
     rf_joiner_fini(&joiner);
     rf_serf_free(serf);
-    serf = NULL;
+    serf = nullptr;
     return 0;
 }
 
@@ -130,7 +130,7 @@ static void end_exchanges(uint64_t now_ns)
         }
     }
     for (size_t i = 0; i < count; i++) {
-        rf_serf_exchange_done(serf, now_ns, ids[i], -ECONNREFUSED, NULL, NULL);
+        rf_serf_exchange_done(serf, now_ns, ids[i], -ECONNREFUSED, nullptr, nullptr);
     }
 }
 
@@ -504,7 +504,7 @@ static size_t refuse_all(uint64_t now_ns, bool called[256])
         }
     }
     for (size_t i = 0; i < count; i++) {
-        rf_serf_exchange_done(serf, now_ns, ids[i], -ECONNREFUSED, NULL, NULL);
+        rf_serf_exchange_done(serf, now_ns, ids[i], -ECONNREFUSED, nullptr, nullptr);
         while (rf_serf_next(serf, &output)) {
             if (output.type == RF_OUTPUT_JOIN_RESULT) {
                 rf_joiner_result(&joiner, now_ns, &output);
@@ -520,7 +520,7 @@ static void the_known_are_called_without_any_seed_more_of_them_each_time(void **
     bool called[256] = {false};
     const size_t expected[] = {3, 6, 12, 16, 3};
     uint64_t now_ns = S;
-    begin(NULL, 0, 40);
+    begin(nullptr, 0, 40);
     for (size_t i = 0; i < 5; i++) {
         assert_true(rf_joiner_deadline_ns(&joiner) <= now_ns);
         rf_joiner_tick(&joiner, now_ns);
@@ -548,7 +548,7 @@ static void the_known_are_called_without_any_seed_more_of_them_each_time(void **
 static void a_node_without_seeds_has_joined(void **state)
 {
     (void)state;
-    begin(NULL, 0, 0);
+    begin(nullptr, 0, 0);
     assert_true(joiner.has_joined);
     assert_int_equal(rf_joiner_deadline_ns(&joiner), UINT64_MAX);
 }
@@ -611,5 +611,5 @@ int main(void)
         CASE(a_node_whose_seeds_are_itself_has_joined),
         CASE(a_node_has_joined_when_a_seed_has_let_it_and_stays_so),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

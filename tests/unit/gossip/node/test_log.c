@@ -17,7 +17,7 @@ static void count_line(void *context, enum rf_log_level level, const char *line)
 static void a_burst_of_joins_hides_no_warning(void **state)
 {
     (void)state;
-    unsigned counts[RF_LOG_DEBUG + 1] = {0};
+    unsigned counts[RF_LOG_DEBUG + 1] = {};
     struct rf_gossip *gossip = calloc(1, sizeof(*gossip));
     assert_non_null(gossip);
     gossip->log = (struct rf_log){.level_max = RF_LOG_INFO, .write = count_line, .context = counts};
@@ -36,5 +36,5 @@ static void a_burst_of_joins_hides_no_warning(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_burst_of_joins_hides_no_warning)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

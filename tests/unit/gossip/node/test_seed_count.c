@@ -19,7 +19,7 @@ static void a_name_counts_as_many_until_its_lookup_ends(void **state)
     (void)state;
     struct rf_seed_nodes nodes = {.is_unresolved = true};
     assert_int_equal(rf_seed_nodes_unknown_count(&nodes), RF_LOOKUP_ADDRESSES_MAX);
-    rf_seed_nodes_resolved(&nodes, NULL, 0);
+    rf_seed_nodes_resolved(&nodes, nullptr, 0);
     assert_int_equal(rf_seed_nodes_unknown_count(&nodes), 1);
     rf_seed_nodes_resolved(&nodes, v4, 3);
     assert_int_equal(rf_seed_nodes_unknown_count(&nodes), 3);
@@ -31,7 +31,7 @@ static void only_the_larger_family_counts(void **state)
 {
     (void)state;
     const struct rf_address both[] = {v4[0], {{0xfd, [15] = 1}, 16, 1}, v4[1]};
-    struct rf_seed_nodes nodes = {0};
+    struct rf_seed_nodes nodes = {};
     rf_seed_nodes_resolved(&nodes, both, 3);
     assert_int_equal(rf_seed_nodes_unknown_count(&nodes), 2);
     rf_seed_nodes_identify(&nodes, (struct rf_seed_target){both[0], 7});
@@ -42,7 +42,7 @@ static void only_the_larger_family_counts(void **state)
 static void a_registry_that_moves_displaces_no_other(void **state)
 {
     (void)state;
-    struct rf_seed_nodes nodes = {0};
+    struct rf_seed_nodes nodes = {};
     rf_seed_nodes_resolved(&nodes, v4, 2);
     rf_seed_nodes_identify(&nodes, (struct rf_seed_target){v4[0], 7});
     rf_seed_nodes_identify(&nodes, (struct rf_seed_target){v4[1], 9});
@@ -60,5 +60,5 @@ int main(void)
         cmocka_unit_test(only_the_larger_family_counts),
         cmocka_unit_test(a_registry_that_moves_displaces_no_other),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

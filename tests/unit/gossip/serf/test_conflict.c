@@ -42,7 +42,7 @@ static void twin_start(size_t index, enum manner manner)
     config.swim.name = "twin";
     config.swim.address = address_of(index);
     twins[index] = (struct twin){.manner = manner};
-    assert_int_equal(rf_serf_new(&config, index + 1, now_ns, &twins[index].serf, NULL), 0);
+    assert_int_equal(rf_serf_new(&config, index + 1, now_ns, &twins[index].serf, nullptr), 0);
 }
 
 static void hear_alive(size_t index, const char *name, const struct rf_address *address)
@@ -72,7 +72,7 @@ static void call(size_t index, const struct rf_output *output)
     struct rf_address location = address_of(1 - index);
     uint64_t exchange_id = output->exchange_id;
     if (other->manner == IS_SILENT || !rf_address_equal(&output->address, &location)) {
-        rf_serf_exchange_done(twins[index].serf, now_ns, exchange_id, -ETIMEDOUT, NULL, NULL);
+        rf_serf_exchange_done(twins[index].serf, now_ns, exchange_id, -ETIMEDOUT, nullptr, nullptr);
         return;
     }
     struct rf_stream_parser request;
@@ -88,7 +88,7 @@ static void call(size_t index, const struct rf_output *output)
     struct rf_address from = address_of(index);
     assert_true(rf_serf_accept(other->serf, now_ns, &from, &message, &reply, &reply_size));
     parse(&answer, RF_STREAM_REPLY_PING, reply, reply_size);
-    rf_serf_exchange_done(twins[index].serf, now_ns, exchange_id, 0, NULL,
+    rf_serf_exchange_done(twins[index].serf, now_ns, exchange_id, 0, nullptr,
                           rf_stream_parser_message(&answer));
     rf_stream_parser_fini(&request);
     rf_stream_parser_fini(&answer);
@@ -201,5 +201,5 @@ int main(void)
         cmocka_unit_test(a_serf_agent_counts_as_the_younger),
         cmocka_unit_test(a_newcomer_in_the_cluster_of_a_serf_agent_ends),
     };
-    return cmocka_run_group_tests_name("contest", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("contest", tests, nullptr, nullptr);
 }

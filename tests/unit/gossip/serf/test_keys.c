@@ -36,7 +36,7 @@ static int start(bool is_encrypted)
     config.swim.address = address_of("m");
     config.is_encrypted = is_encrypted;
     now_ns = S;
-    return rf_serf_new(&config, 9, now_ns, &serf, NULL);
+    return rf_serf_new(&config, 9, now_ns, &serf, nullptr);
 }
 
 static int setup(void **state)
@@ -154,7 +154,7 @@ static const uint8_t key_16[] = "0123456789abcdef";
 /* Only members are answered. */
 static void meet_the_asker(void)
 {
-    if (rf_serf_member(serf, rf_slice_text("q")) == NULL) {
+    if (rf_serf_member(serf, rf_slice_text("q")) == nullptr) {
         hear_alive("q");
     }
     serf->has_exchanged = true;
@@ -241,7 +241,7 @@ static void what_the_driver_could_not_do_is_answered_with_its_words(void **state
 static void a_list_tells_every_key_as_base64_and_the_primary_one(void **state)
 {
     (void)state;
-    key_query("_serf_list-keys", 1, rf_slice(NULL, 0));
+    key_query("_serf_list-keys", 1, rf_slice(nullptr, 0));
     uint64_t id = seen_first(RF_OUTPUT_KEY_REQUEST)->request_id;
     assert_int_equal(seen_first(RF_OUTPUT_KEY_REQUEST)->key_op, RF_KEY_LIST);
     const struct rf_slice keys[] = {rf_slice(key_16, 16),
@@ -294,7 +294,7 @@ static void without_encryption_the_serf_layer_answers_by_itself(void **state)
     assert_int_equal(seen_count(RF_OUTPUT_KEY_REQUEST), 0);
     assert_false(answered().result);
     assert_text(answered().message, "No keyring to modify (encryption not enabled)");
-    key_query("_serf_list-keys", 2, rf_slice(NULL, 0));
+    key_query("_serf_list-keys", 2, rf_slice(nullptr, 0));
     assert_false(answered().result);
     assert_text(answered().message, "Keyring is empty (encryption not enabled)");
 }
@@ -355,28 +355,28 @@ static uint64_t ask_list(uint8_t relay_factor)
                                                   .payload = rf_packer_slice(&packer),
                                                   .relay_factor = relay_factor};
     uint64_t id = 0;
-    assert_int_equal(rf_serf_send_query(serf, now_ns, &question, &id, NULL), 0);
+    assert_int_equal(rf_serf_send_query(serf, now_ns, &question, &id, nullptr), 0);
     look();
     return id;
 }
 
 static void answer(uint64_t ask_id, const char *from, bool is_ack)
 {
-    const struct rf_own_query *ask = NULL;
+    const struct rf_own_query *ask = nullptr;
     for (size_t i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
         ask = serf->own_queries[i].id == ask_id ? &serf->own_queries[i] : ask;
     }
     static uint64_t ltime;
     static uint32_t query_id;
-    ltime = ask != NULL ? ask->ltime : ltime; /* over: the last one's, for what comes too late */
-    query_id = ask != NULL ? ask->query_id : query_id;
+    ltime = ask != nullptr ? ask->ltime : ltime; /* over: the last one's, for what comes too late */
+    query_id = ask != nullptr ? ask->query_id : query_id;
     const struct rf_serf_message message = {
         .type = RF_SERF_QUERY_RESPONSE,
         .query_response = {.ltime = ltime,
                            .id = query_id,
                            .from = rf_slice_text(from),
                            .flags = is_ack ? RF_SERF_RESPONSE_ACK : 0,
-                           .payload = rf_slice_text(is_ack ? NULL : "words")}};
+                           .payload = rf_slice_text(is_ack ? nullptr : "words")}};
     deliver(&message);
 }
 
@@ -461,7 +461,7 @@ static void a_query_of_ours_says_where_to_answer_and_wants_acknowledgements(void
         rf_serf_tick(serf, now_ns);
         while (rf_serf_next(serf, &output)) {
             is_out =
-                is_out || memmem(output.bytes, output.bytes_size, "_serf_list-keys", 15) != NULL;
+                is_out || memmem(output.bytes, output.bytes_size, "_serf_list-keys", 15) != nullptr;
         }
     }
     assert_true(is_out);
@@ -474,7 +474,7 @@ static void asks_beyond_the_limit_or_while_leaving_are_refused(void **state)
     for (int i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
         (void)ask_list(0);
     }
-    struct rf_error err = {0};
+    struct rf_error err = {};
     uint64_t id;
     struct rf_serf_query_params question = {.name = "_serf_ping"};
     assert_int_equal(rf_serf_send_query(serf, now_ns, &question, &id, &err), RF_ELIMIT);
@@ -489,8 +489,8 @@ static void asks_beyond_the_limit_or_while_leaving_are_refused(void **state)
     static uint8_t large[RF_QUERY_SIZE_MAX];
     question.payload = rf_slice(large, sizeof(large));
     assert_int_equal(rf_serf_send_query(serf, now_ns, &question, &id, &err), RF_ELIMIT);
-    question.payload = rf_slice(NULL, 0);
-    assert_int_equal(rf_serf_leave(serf, now_ns, NULL), 0);
+    question.payload = rf_slice(nullptr, 0);
+    assert_int_equal(rf_serf_leave(serf, now_ns, nullptr), 0);
     look();
     assert_int_equal(rf_serf_send_query(serf, now_ns, &question, &id, &err), -ESHUTDOWN);
 }
@@ -554,5 +554,5 @@ int main(void)
         plain_test(asks_beyond_the_limit_or_while_leaving_are_refused),
         plain_test(answers_of_a_thousand_are_told_apart),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

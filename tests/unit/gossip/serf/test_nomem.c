@@ -22,12 +22,12 @@ static const struct rf_address there = {.ip = {10, 0, 0, 2}, .ip_size = 4, .port
 
 static struct rf_serf *start(void)
 {
-    struct rf_serf *serf = NULL;
+    struct rf_serf *serf = nullptr;
     struct rf_serf_config config;
     rf_serf_config_init(&config, RF_GOSSIP_LAN);
     config.swim.name = "me";
     config.swim.address = here;
-    assert_int_equal(rf_serf_new(&config, 9, S, &serf, NULL), 0);
+    assert_int_equal(rf_serf_new(&config, 9, S, &serf, nullptr), 0);
     return serf;
 }
 
@@ -40,7 +40,7 @@ static bool has_lost_name;
 
 static bool has_text(const struct rf_output *output, const char *text)
 {
-    return memmem(output->bytes, output->bytes_size, text, strlen(text)) != NULL;
+    return memmem(output->bytes, output->bytes_size, text, strlen(text)) != nullptr;
 }
 
 static void take_outputs(struct rf_serf *serf)
@@ -155,7 +155,7 @@ static void who_has_left_elsewhere_is_never_taken_for_one_that_joins(void **stat
     bool has_failed = true;
     for (size_t number = 1; has_failed; number++) {
         struct rf_serf *serf = start();
-        const uint8_t *reply = NULL;
+        const uint8_t *reply = nullptr;
         size_t reply_size = 0;
         take_outputs(serf);
         failing_alloc_in = number;
@@ -164,7 +164,7 @@ static void who_has_left_elsewhere_is_never_taken_for_one_that_joins(void **stat
         failing_alloc_in = 0;
         const struct rf_intent *intent =
             (struct rf_intent *)rf_name_table_find(&serf->intents, rf_slice_text("a"));
-        assert_true(intent == NULL ? has_failed : intent->is_leave);
+        assert_true(intent == nullptr ? has_failed : intent->is_leave);
         rf_serf_free(serf);
     }
 }
@@ -220,7 +220,7 @@ static void who_leaves_says_so_when_there_is_memory_again(void **state)
         for (size_t number = 1; has_failed; number++) {
             struct rf_serf *serf = start_with_another();
             failing_alloc_in = step == 0 ? number : 0;
-            assert_int_equal(rf_serf_leave(serf, serf->now_ns, NULL), 0);
+            assert_int_equal(rf_serf_leave(serf, serf->now_ns, nullptr), 0);
             while (step == 1 && serf->leave_step == RF_LEAVE_INTENT) {
                 take_outputs(serf);
                 failing_alloc_in = number;
@@ -248,14 +248,14 @@ static void a_force_leave_that_is_not_broadcast_is_reported(void **state)
         pass(serf, 6 * S);
         has_said_intent = false;
         failing_alloc_in = number;
-        int code = rf_serf_force_leave(serf, serf->now_ns, "a", true, NULL);
+        int code = rf_serf_force_leave(serf, serf->now_ns, "a", true, nullptr);
         has_failed = failing_alloc_in == 0;
         failing_alloc_in = 0;
         take_outputs(serf);
         if (code != 0) {
             assert_int_equal(code, -ENOMEM);
             assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_SENT);
-            assert_int_equal(rf_serf_force_leave(serf, serf->now_ns, "a", true, NULL), 0);
+            assert_int_equal(rf_serf_force_leave(serf, serf->now_ns, "a", true, nullptr), 0);
         }
         pass(serf, serf->now_ns + 2 * S);
         assert_true(has_said_intent);
@@ -299,5 +299,5 @@ int main(void)
         cmocka_unit_test(a_force_leave_that_is_not_broadcast_is_reported),
         cmocka_unit_test(a_name_is_not_lost_by_a_vote_that_there_was_no_memory_to_call),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

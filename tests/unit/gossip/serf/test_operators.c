@@ -38,7 +38,7 @@ static int setup(void **state)
     config.swim.name = "me";
     config.swim.address = address_of("m");
     now_ns = S;
-    return rf_serf_new(&config, 9, now_ns, &serf, NULL);
+    return rf_serf_new(&config, 9, now_ns, &serf, nullptr);
 }
 
 static int teardown(void **state)
@@ -127,7 +127,7 @@ static void wait_until(uint64_t until_ns)
 static void a_failed_member_that_is_force_left_has_left_and_others_are_told(void **state)
 {
     (void)state;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     hear_alive("a", 1);
     hear_alive("b", 1);
     hear_dead("b", "a");
@@ -152,7 +152,7 @@ static void without_others_a_force_leave_completes_at_once(void **state)
     (void)state;
     hear_alive("b", 1);
     hear_dead("b", "b2");
-    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", true, NULL), 0);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", true, nullptr), 0);
     assert_false(is_known("b"));
     assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_SENT);
 }
@@ -166,7 +166,7 @@ static void an_intent_that_nobody_can_be_sent_is_late_after_the_time_it_has(void
     serf->swim->config.gossip_interval_ns = 3600 * S;
     serf->swim->gossip_at_ns = now_ns + 3600 * S;
     serf->swim->probe_at_ns = now_ns + 3600 * S;
-    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", false, NULL), 0);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", false, nullptr), 0);
     wait_until(now_ns + 5 * S - 1);
     assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_PENDING);
     wait_until(now_ns + 1);
@@ -178,7 +178,7 @@ static void a_member_that_refutes_is_alive_again(void **state)
 {
     (void)state;
     hear_alive("a", 1);
-    assert_int_equal(rf_serf_force_leave(serf, now_ns, "a", false, NULL), 0);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "a", false, nullptr), 0);
     assert_status("a", RF_SERF_LEAVING);
     hear_join_intent("a", serf->member_time);
     assert_status("a", RF_SERF_ALIVE);
@@ -189,7 +189,7 @@ static void a_member_found_dead_after_a_force_leave_has_left(void **state)
     (void)state;
     hear_alive("a", 1);
     hear_alive("b", 1);
-    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", false, NULL), 0);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", false, nullptr), 0);
     hear_dead("b", "a");
     assert_status("b", RF_SERF_LEFT);
 }
@@ -197,7 +197,7 @@ static void a_member_found_dead_after_a_force_leave_has_left(void **state)
 static void a_rejected_force_leave_is_named_and_changes_nothing(void **state)
 {
     (void)state;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     hear_alive("a", 1);
     uint64_t time_before = serf->member_time;
     assert_int_equal(rf_serf_force_leave(serf, now_ns, "nobody", false, &err), RF_ENOTFOUND);
@@ -207,7 +207,7 @@ static void a_rejected_force_leave_is_named_and_changes_nothing(void **state)
     assert_int_equal(rf_serf_force_leave(serf, now_ns, "a", true, &err), -EINVAL);
     assert_status("a", RF_SERF_ALIVE);
     assert_int_equal(serf->member_time, time_before);
-    assert_int_equal(rf_serf_leave(serf, now_ns, NULL), 0);
+    assert_int_equal(rf_serf_leave(serf, now_ns, nullptr), 0);
     drain();
     assert_int_equal(rf_serf_force_leave(serf, now_ns, "a", false, &err), -ESHUTDOWN);
 }
@@ -220,12 +220,12 @@ static bool next_packet(const char *name, struct rf_message *ret_message, size_t
 {
     static const struct rf_envelope envelope;
     static uint8_t bytes[RF_PACKET_SIZE_MAX];
-    struct rf_address address = address_of(name != NULL ? name : "-");
+    struct rf_address address = address_of(name != nullptr ? name : "-");
     struct rf_output output;
     struct rf_slice part;
     while (rf_serf_next(serf, &output)) {
         if (output.type != RF_OUTPUT_PACKET ||
-            (name != NULL && !rf_address_equal(&output.address, &address))) {
+            (name != nullptr && !rf_address_equal(&output.address, &address))) {
             continue;
         }
         memcpy(bytes, output.bytes, output.bytes_size);
@@ -254,7 +254,7 @@ static void answer_probe(struct rf_slice payload)
     struct rf_message message;
     size_t size;
     for (int i = 0; i < 100000; i++) {
-        while (next_packet(NULL, &message, &size)) {
+        while (next_packet(nullptr, &message, &size)) {
             if (message.type != RF_MESSAGE_PING) {
                 continue;
             }
@@ -314,7 +314,7 @@ static void the_payload_of_an_ack_is_ignored(void **state)
     (void)state;
     hear_alive("a", 1);
     for (int i = 0; i < 5; i++) {
-        answer_probe(rf_slice_text(i % 2 == 0 ? "whatever" : NULL));
+        answer_probe(rf_slice_text(i % 2 == 0 ? "whatever" : nullptr));
     }
     assert_status("a", RF_SERF_ALIVE);
     struct rf_serf_stats stats;
@@ -341,5 +341,5 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(the_payload_of_an_ack_is_ignored, setup, teardown),
     };
-    return cmocka_run_group_tests_name("serf operators", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("serf operators", tests, nullptr, nullptr);
 }

@@ -40,7 +40,7 @@ static int setup(void **state)
     config.swim.meta_size = sizeof(meta);
     config.intents_max = 4;
     now_ns = S;
-    return rf_serf_new(&config, 9, now_ns, &serf, NULL);
+    return rf_serf_new(&config, 9, now_ns, &serf, nullptr);
 }
 
 static int teardown(void **state)
@@ -126,7 +126,7 @@ static void hear_intent(bool is_leave, const char *name, uint64_t ltime)
 static enum rf_serf_status status(const char *name)
 {
     const struct rf_member_entry *member = rf_serf_member(serf, rf_slice_text(name));
-    return member == NULL ? RF_SERF_NONE : member->status;
+    return member == nullptr ? RF_SERF_NONE : member->status;
 }
 
 static size_t queued(int queue_index)
@@ -300,7 +300,7 @@ static void a_prune_of_the_time_of_our_own_leave_is_not_passed_on(void **state)
 {
     (void)state;
     hear_alive("a", 1);
-    assert_int_equal(rf_serf_leave(serf, now_ns, NULL), 0);
+    assert_int_equal(rf_serf_leave(serf, now_ns, nullptr), 0);
     for (uint64_t end_ns = now_ns + 20 * S; status("me") != RF_SERF_LEFT && now_ns < end_ns;) {
         (void)wait_until(now_ns + S / 10, RF_OUTPUT_PACKET);
     }
@@ -689,8 +689,8 @@ static void what_a_peer_says_makes_no_line_of_its_own(void **state)
     (void)state;
     struct rf_address address = address_of("a");
     uint64_t join_id;
-    assert_int_equal(rf_serf_join(serf, now_ns, &address, 1, &join_id, NULL), 0);
-    struct rf_output output = {0};
+    assert_int_equal(rf_serf_join(serf, now_ns, &address, 1, &join_id, nullptr), 0);
+    struct rf_output output = {};
     while (output.type != RF_OUTPUT_EXCHANGE) {
         assert_true(rf_serf_next(serf, &output));
     }
@@ -698,7 +698,7 @@ static void what_a_peer_says_makes_no_line_of_its_own(void **state)
     (void)drain(RF_OUTPUT_PACKET);
     const struct rf_stream_message reply = {.type = RF_MESSAGE_ERR,
                                             .err.error = rf_slice_text("no\nerror: forged")};
-    rf_serf_exchange_done(serf, now_ns, exchange_id, 0, NULL, &reply);
+    rf_serf_exchange_done(serf, now_ns, exchange_id, 0, nullptr, &reply);
     while (output.type != RF_OUTPUT_JOIN_RESULT) {
         assert_true(rf_serf_next(serf, &output));
     }
@@ -771,8 +771,8 @@ static size_t names_lost_to_a_majority(int code)
     assert_int_equal(names_lost(), 0);
     assert_int_not_equal(serf->conflict.ping_id, 0);
     const struct rf_stream_message ack = {.type = RF_MESSAGE_ACK};
-    rf_serf_exchange_done(serf, now_ns, serf->conflict.ping_id, code, NULL,
-                          code == 0 ? &ack : NULL);
+    rf_serf_exchange_done(serf, now_ns, serf->conflict.ping_id, code, nullptr,
+                          code == 0 ? &ack : nullptr);
     return drain(RF_OUTPUT_NAME_LOST);
 }
 
@@ -816,12 +816,13 @@ static void a_push_pull_does_not_outrun_a_leave_that_is_on_its_way(void **state)
     assert_int_equal(status("a"), RF_SERF_LEAVING);
     const struct rf_address peer = address_of("a");
     uint64_t join_id;
-    assert_int_equal(rf_serf_join(serf, now_ns, &peer, 1, &join_id, NULL), 0);
+    assert_int_equal(rf_serf_join(serf, now_ns, &peer, 1, &join_id, nullptr), 0);
     struct rf_output output;
     bool is_told = false;
     while (rf_serf_next(serf, &output)) {
-        is_told = is_told || (output.type == RF_OUTPUT_EXCHANGE &&
-                              memmem(output.bytes, output.bytes_size, told, sizeof(told)) != NULL);
+        is_told =
+            is_told || (output.type == RF_OUTPUT_EXCHANGE &&
+                        memmem(output.bytes, output.bytes_size, told, sizeof(told)) != nullptr);
     }
     assert_true(is_told);
 }
@@ -840,7 +841,7 @@ static void push_pulls_carry_old_departed_members_in_turn(void **state)
     (void)wait_until(now_ns + 1200 * S, RF_OUTPUT_PACKET); /* more than a probe round */
     assert_int_equal(status("gone-0000"), RF_SERF_LEFT);
     hear_alive("gone-0000", 60); /* it is back, and thus in each of them */
-    unsigned counts[COUNT] = {0};
+    unsigned counts[COUNT] = {};
     for (int turn = 0; turn < TURNS; turn++) {
         uint8_t *bytes;
         size_t size;
@@ -848,7 +849,7 @@ static void push_pulls_carry_old_departed_members_in_turn(void **state)
         assert_true(size < 4096);
         for (int i = 0; i < COUNT; i++) {
             (void)snprintf(name, sizeof(name), "gone-%04d", i);
-            counts[i] += memmem(bytes, size, name, strlen(name)) != NULL;
+            counts[i] += memmem(bytes, size, name, strlen(name)) != nullptr;
         }
         free(bytes);
     }
@@ -870,7 +871,7 @@ static void new_tags_go_straight_to_the_registries(void **state)
     memcpy(alive.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
     hear_node(&alive);
     hear_alive("a", 1);
-    assert_int_equal(rf_serf_set_meta(serf, now_ns, (const uint8_t *)"\xff\x80", 2, NULL), 0);
+    assert_int_equal(rf_serf_set_meta(serf, now_ns, (const uint8_t *)"\xff\x80", 2, nullptr), 0);
     size_t count = 0;
     struct rf_output output;
     while (rf_serf_next(serf, &output)) { /* without a tick there is no gossip */
@@ -890,13 +891,13 @@ static void a_force_leave_that_timed_out_does_not_end_the_next(void **state)
     for (char name[] = "a"; name[0] <= 'k'; name[0]++) {
         hear_alive(name, 1);
     }
-    assert_int_equal(rf_serf_force_leave(serf, now_ns, "a", false, NULL), 0);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "a", false, nullptr), 0);
     now_ns += 10 * S; /* paused */
     rf_serf_tick(serf, now_ns);
     assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_TIMED_OUT);
     (void)wait_until(now_ns + 5 * S, RF_OUTPUT_PACKET);
     assert_int_equal(queued(RF_QUEUE_INTENTS), 0);
-    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", false, NULL), 0);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", false, nullptr), 0);
     assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_PENDING);
 }
 
@@ -908,7 +909,7 @@ static struct rf_serf *serf_of(const char *name)
     rf_serf_config_init(&config, RF_GOSSIP_LAN);
     config.swim.name = name;
     config.swim.address = address_of(name);
-    assert_int_equal(rf_serf_new(&config, 10, now_ns, &other, NULL), 0);
+    assert_int_equal(rf_serf_new(&config, 10, now_ns, &other, nullptr), 0);
     return other;
 }
 
@@ -936,7 +937,7 @@ static void push_pull_with(struct rf_serf *other)
     assert_true(rf_serf_accept(other, now_ns, &anywhere, rf_stream_parser_message(&request), &reply,
                                &reply_size));
     parse(&answer, RF_STREAM_REPLY_PUSH_PULL, reply, reply_size);
-    rf_serf_exchange_done(serf, now_ns, exchange_id, 0, NULL, rf_stream_parser_message(&answer));
+    rf_serf_exchange_done(serf, now_ns, exchange_id, 0, nullptr, rf_stream_parser_message(&answer));
     rf_stream_parser_fini(&request);
     rf_stream_parser_fini(&answer);
 }
@@ -1026,7 +1027,7 @@ static void a_push_pull_brings_no_more_events_than_fit(void **state)
     rf_pack_array(&packer, 1);
     rf_serf_pack_slot_begin(&packer, COUNT);
     for (int i = 0; i < COUNT; i++) {
-        rf_serf_pack_event(&packer, rf_slice_text("e"), rf_slice(NULL, 0));
+        rf_serf_pack_event(&packer, rf_slice_text("e"), rf_slice(nullptr, 0));
     }
     rf_serf_pack_slot_end(&packer, 7);
     hear_push_pull((struct rf_serf_push_pull){
@@ -1101,8 +1102,8 @@ static void a_join_that_ends_while_leaving_ends_in_a_leave(void **state)
     const struct rf_address peer = address_of("other");
     uint64_t join_id;
     other->member_time = 100;
-    assert_int_equal(rf_serf_join(serf, now_ns, &peer, 1, &join_id, NULL), 0);
-    assert_int_equal(rf_serf_leave(serf, now_ns, NULL), 0);
+    assert_int_equal(rf_serf_join(serf, now_ns, &peer, 1, &join_id, nullptr), 0);
+    assert_int_equal(rf_serf_leave(serf, now_ns, nullptr), 0);
     push_pull_with(other);
     ends_as_left(other);
 }
@@ -1113,10 +1114,10 @@ static void a_further_join_that_ends_while_leaving_takes_no_leave_back(void **st
     struct rf_serf *other = serf_of("other");
     const struct rf_address peer = address_of("other");
     uint64_t join_id;
-    assert_int_equal(rf_serf_join(serf, now_ns, &peer, 1, &join_id, NULL), 0);
+    assert_int_equal(rf_serf_join(serf, now_ns, &peer, 1, &join_id, nullptr), 0);
     push_pull_with(other);
-    assert_int_equal(rf_serf_join(serf, now_ns, &peer, 1, &join_id, NULL), 0);
-    assert_int_equal(rf_serf_leave(serf, now_ns, NULL), 0);
+    assert_int_equal(rf_serf_join(serf, now_ns, &peer, 1, &join_id, nullptr), 0);
+    assert_int_equal(rf_serf_leave(serf, now_ns, nullptr), 0);
     push_pull_with(other);
     ends_as_left(other);
 }
@@ -1127,12 +1128,12 @@ static void leaving_refuses_what_no_longer_makes_sense(void **state)
     struct rf_address address = address_of("a");
     uint64_t join_id;
     hear_alive("a", 1);
-    assert_int_equal(rf_serf_join(serf, now_ns, &address, 0, &join_id, NULL), -EINVAL);
-    assert_int_equal(rf_serf_leave(serf, now_ns, NULL), 0);
+    assert_int_equal(rf_serf_join(serf, now_ns, &address, 0, &join_id, nullptr), -EINVAL);
+    assert_int_equal(rf_serf_leave(serf, now_ns, nullptr), 0);
     assert_int_equal(status("me"), RF_SERF_LEAVING);
-    assert_int_equal(rf_serf_leave(serf, now_ns, NULL), -EALREADY);
-    assert_int_equal(rf_serf_join(serf, now_ns, &address, 1, &join_id, NULL), -ESHUTDOWN);
-    assert_int_equal(rf_serf_set_meta(serf, now_ns, NULL, 0, NULL), -ESHUTDOWN);
+    assert_int_equal(rf_serf_leave(serf, now_ns, nullptr), -EALREADY);
+    assert_int_equal(rf_serf_join(serf, now_ns, &address, 1, &join_id, nullptr), -ESHUTDOWN);
+    assert_int_equal(rf_serf_set_meta(serf, now_ns, nullptr, 0, nullptr), -ESHUTDOWN);
 }
 
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -1183,5 +1184,5 @@ int main(void)
         CASE(new_tags_go_straight_to_the_registries),
         CASE(leaving_refuses_what_no_longer_makes_sense),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -38,7 +38,7 @@ static int setup(void **state)
     config.swim.name = "mine";
     config.swim.address = address_of("m");
     now_ns = 1000 * MS;
-    return rf_serf_new(&config, 9, now_ns, &serf, NULL);
+    return rf_serf_new(&config, 9, now_ns, &serf, nullptr);
 }
 
 static int teardown(void **state)
@@ -57,7 +57,7 @@ struct sent {
 
 static struct sent drain(void)
 {
-    struct sent sent = {0};
+    struct sent sent = {};
     struct rf_output output;
     while (rf_serf_next(serf, &output)) {
         if (output.type == RF_OUTPUT_PACKET) {
@@ -96,7 +96,7 @@ static struct rf_message ping_of(const struct rf_address *source)
 {
     struct rf_message ping = {.type = RF_MESSAGE_PING,
                               .ping = {.seq_no = 5, .node = rf_slice_text("mine")}};
-    if (source != NULL) {
+    if (source != nullptr) {
         ping.ping.source = *source;
         ping.ping.source_node = rf_slice_text("somebody");
     }
@@ -114,7 +114,7 @@ static void acks_go_to_the_source_of_a_packet_or_to_a_member(void **state)
     ping = ping_of(&member);
     sent = receive(&unknown_peer, &ping); /* a member behind another address of its own */
     assert_true(sent.to_unknown_peer == 0 && rf_address_equal(&sent.last, &member));
-    ping = ping_of(NULL);
+    ping = ping_of(nullptr);
     sent = receive(&unknown_peer, &ping); /* as of old peers */
     assert_true(sent.to_unknown_peer > 0);
     struct rf_address mapped = {
@@ -231,7 +231,7 @@ static void an_unknown_peer_gets_no_more_bytes_than_its_packet_had(void **state)
             rf_pack_byte(&packer, 0);
         }
         for (size_t i = 0; i < count; i++) {
-            struct rf_message ping = ping_of(round % 3 == 0 ? NULL : &victim);
+            struct rf_message ping = ping_of(round % 3 == 0 ? nullptr : &victim);
             ping.ping.node = rf_slice_text(round % 2 == 0 ? "" : "mine");
             ping.ping.seq_no = (uint32_t)rf_random_next(&random) >> (8 * (round % 4));
             int size = rf_message_encode(&ping, &packer);
@@ -262,7 +262,7 @@ static void label_and_encryption_count_for_what_an_unknown_peer_gets(void **stat
 {
     (void)state;
     serf->swim->config.packet_overhead = 29;
-    struct rf_message ping = ping_of(NULL);
+    struct rf_message ping = ping_of(nullptr);
     uint8_t bytes[128];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     assert_true(rf_message_encode(&ping, &packer) > 0);
@@ -394,5 +394,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_member_that_is_removed_is_an_unknown_peer_again, setup,
                                         teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

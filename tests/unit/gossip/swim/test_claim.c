@@ -44,7 +44,7 @@ static const char *stream_ends(const char *where, int code)
         }
     }
     fail_msg("no stream to %s", where);
-    return NULL;
+    return nullptr;
 }
 
 static const char *hear_ack(uint32_t seq_no)
@@ -482,7 +482,7 @@ static const char *reply_to_claimant(bool is_join)
     (void)outputs();
 
     packer = rf_packer(bytes, sizeof(bytes));
-    assert_true(rf_swim_state_encode(swim, is_join, rf_slice(NULL, 0), &packer) > 0);
+    assert_true(rf_swim_state_encode(swim, is_join, rf_slice(nullptr, 0), &packer) > 0);
     static const struct rf_envelope plain;
     struct rf_stream_parser parser;
     rf_stream_parser_init(&parser, &plain, RF_STREAM_REPLY_PUSH_PULL);
@@ -490,7 +490,7 @@ static const char *reply_to_claimant(bool is_join)
     trace[0] = '\0';
     for (int letter = 'a'; letter <= 'z'; letter++) {
         struct rf_unpacker nodes = rf_unpacker(rf_stream_parser_message(&parser)->push_pull.nodes);
-        while (rf_stream_next_node(&nodes, &entry, NULL)) {
+        while (rf_stream_next_node(&nodes, &entry, nullptr)) {
             if (entry.name.data[0] == letter) {
                 (void)snprintf(trace + strlen(trace), 3, "%c%s", letter,
                                entry.state == RF_NODE_SUSPECT ? "?" : "");
@@ -595,5 +595,5 @@ int main(void)
         CASE(we_exceed_the_newest_incarnation_of_our_previous_run),
         CASE(a_suspect_with_our_name_at_another_address_is_a_conflict),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -60,7 +60,7 @@ static uint64_t suspect_first(size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         const char name[] = {(char)('a' + i), 0};
-        if (node(name) == NULL) {
+        if (node(name) == nullptr) {
             hear_alive(name, 1);
         }
     }
@@ -304,5 +304,5 @@ int main(void)
         REGISTRY_CASE(a_push_pull_with_a_registry_ends_isolation),
         REGISTRY_CASE(a_pause_in_a_round_cuts_nobody_off),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

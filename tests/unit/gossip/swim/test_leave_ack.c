@@ -118,5 +118,5 @@ int main(void)
         CASE(where_few_answer_each_member_is_told),
         CASE(a_node_without_others_has_nobody_to_tell),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

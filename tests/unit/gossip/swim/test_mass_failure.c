@@ -129,8 +129,9 @@ static void members_heard_last_are_asked_first(void **state)
     outputs();
     tick_at(now_ns + 250 * MS);
     const char *asked = outputs();
-    assert_true(strstr(asked, "indirectPing>X") != NULL &&
-                strstr(asked, "indirectPing>Y") != NULL && strstr(asked, "indirectPing>Z") != NULL);
+    assert_true(strstr(asked, "indirectPing>X") != nullptr &&
+                strstr(asked, "indirectPing>Y") != nullptr &&
+                strstr(asked, "indirectPing>Z") != nullptr);
     assert_int_equal(swim->probe.nacks_needed, 3);
 }
 
@@ -164,5 +165,5 @@ int main(void)
         CASE(members_heard_last_are_asked_first),
         CASE(members_heard_last_are_told_first),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

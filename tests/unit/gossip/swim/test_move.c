@@ -27,12 +27,12 @@ static const struct rf_address other_location = {.ip = {10, 0, 0, 1}, .ip_size =
 
 static struct rf_swim *node_new(const char *name, struct rf_address address, struct rf_records *out)
 {
-    struct rf_swim *swim = NULL;
+    struct rf_swim *swim = nullptr;
     struct rf_swim_config config;
     rf_swim_config_init(&config, RF_GOSSIP_LAN);
     config.name = name;
     config.address = address;
-    return rf_swim_new(&config, out, 5, now_ns, &swim, NULL) < 0 ? NULL : swim;
+    return rf_swim_new(&config, out, 5, now_ns, &swim, nullptr) < 0 ? nullptr : swim;
 }
 
 static void hear_alive(struct rf_swim *swim, const char *name, struct rf_address address,
@@ -50,7 +50,7 @@ static int setup(void **state)
     now_ns = 1000 * MS;
     mover = node_new("mover", old_location, &mover_out);
     other = node_new("other", other_location, &other_out);
-    if (mover == NULL || other == NULL) {
+    if (mover == nullptr || other == nullptr) {
         return -1;
     }
     hear_alive(mover, "other", other_location, 1);
@@ -134,7 +134,7 @@ static void others_take_the_new_address_within_a_second(void **state)
 static void a_node_that_wakes_late_tells_first_that_it_has_left(void **state)
 {
     (void)state;
-    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(NULL, 0)), 0);
+    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(nullptr, 0)), 0);
     now_ns += 500 * MS; /* no ping is due yet that would piggyback the broadcast */
     gossip_for(1000);
     assert_has_moved();
@@ -144,7 +144,7 @@ static void a_node_that_wakes_late_tells_first_that_it_has_left(void **state)
 static void own_broadcast_waits_until_all_know_that_it_has_left(void **state)
 {
     (void)state;
-    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(NULL, 0)), 0);
+    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(nullptr, 0)), 0);
     assert_int_equal(rf_swim_update(mover, now_ns, rf_slice_text("tags")), 0);
     gossip_for(1000);
     assert_has_moved();
@@ -161,7 +161,7 @@ static void others_that_hold_it_for_dead_take_the_new_address_too(void **state)
         .incarnation = 1, .node = rf_slice_text("mover"), .from = rf_slice_text("other")};
     rf_swim_dead(other, now_ns, &dead);
     assert_int_equal(mover_there()->state, RF_NODE_DEAD);
-    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(NULL, 0)), 0);
+    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(nullptr, 0)), 0);
     gossip_for(1000);
     assert_has_moved();
 }
@@ -169,7 +169,7 @@ static void others_that_hold_it_for_dead_take_the_new_address_too(void **state)
 static void who_tells_of_the_old_address_is_no_rival_and_is_told_again(void **state)
 {
     (void)state;
-    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(NULL, 0)), 0);
+    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(nullptr, 0)), 0);
     struct rf_output output;
     for (int i = 0; i < 500; i++, now_ns += 10 * MS) { /* nobody hears it */
         rf_swim_tick(mover, now_ns);
@@ -190,7 +190,7 @@ static void who_is_called_is_told_where_it_was_called(void **state)
 {
     (void)state;
     const struct rf_address called = {.ip = {10, 0, 0, 9}, .ip_size = 4, .port = 7370};
-    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(NULL, 0)), 0);
+    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(nullptr, 0)), 0);
     mover->move.rounds_left = 0; /* all were told, and nobody has heard it */
     mover->outbound_peer = called;
     hear_alive(mover, "mover", old_location, 1);
@@ -210,7 +210,7 @@ static void who_is_called_is_told_where_it_was_called(void **state)
 static void an_unknown_peer_with_its_name_is_a_rival_as_before(void **state)
 {
     (void)state;
-    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(NULL, 0)), 0);
+    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(nullptr, 0)), 0);
     hear_alive(mover, "mover", (struct rf_address){.ip = {10, 0, 0, 9}, .ip_size = 4, .port = 7370},
                1);
     assert_true(has_event(mover, RF_SWIM_EVENT_CONFLICT));
@@ -233,5 +233,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_unknown_peer_with_its_name_is_a_rival_as_before, setup,
                                         teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -24,12 +24,12 @@ static struct rf_records out;
 
 static struct rf_swim *start(void)
 {
-    struct rf_swim *swim = NULL;
+    struct rf_swim *swim = nullptr;
     struct rf_swim_config config;
     rf_swim_config_init(&config, RF_GOSSIP_LAN);
     config.name = "me";
     config.address = here;
-    assert_int_equal(rf_swim_new(&config, &out, 7, S, &swim, NULL), 0);
+    assert_int_equal(rf_swim_new(&config, &out, 7, S, &swim, nullptr), 0);
     return swim;
 }
 
@@ -102,5 +102,5 @@ int main(void)
         cmocka_unit_test(a_node_that_was_stored_incompletely_spoils_no_push_pull),
         cmocka_unit_test(what_is_new_about_us_is_told_when_there_is_memory_again),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

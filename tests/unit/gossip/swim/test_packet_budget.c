@@ -40,9 +40,9 @@ static void setup(const char *key, size_t label_size)
 {
     static uint8_t label[RF_LABEL_SIZE_MAX];
     memset(label, 'l', sizeof(label));
-    assert_int_equal(rf_keyring_new(&keyring, NULL), 0);
+    assert_int_equal(rf_keyring_new(&keyring, nullptr), 0);
     if (key[0] != '\0') {
-        assert_int_equal(rf_keyring_add(keyring, rf_slice_text(key), NULL), 0);
+        assert_int_equal(rf_keyring_add(keyring, rf_slice_text(key), nullptr), 0);
     }
     envelope = (struct rf_envelope){.label = rf_slice(label, label_size), .keyring = keyring};
     struct rf_swim_config config;
@@ -51,7 +51,7 @@ static void setup(const char *key, size_t label_size)
     config.address = address_of(250);
     config.packet_overhead = rf_packet_overhead(&envelope);
     now_ns = 1000 * MS;
-    assert_int_equal(rf_swim_new(&config, &out, 7, now_ns, &swim, NULL), 0);
+    assert_int_equal(rf_swim_new(&config, &out, 7, now_ns, &swim, nullptr), 0);
 }
 
 static void teardown(void)
@@ -130,7 +130,7 @@ static void send_all(struct seen *seen)
 /* Gossip, probes, acks and relayed pings, until everything has been told. */
 static struct seen run(const char *key, size_t label_size)
 {
-    struct seen seen = {0};
+    struct seen seen = {};
     setup(key, label_size);
     fill_queues();
     for (int i = 0; i < 400; i++) {
@@ -184,13 +184,13 @@ static void what_fits_no_packet_is_not_queued(void **state)
 {
     (void)state;
     setup("key of 16 bytes!", RF_LABEL_SIZE_MAX);
-    uint8_t body[RF_PACKET_BUDGET] = {0};
+    uint8_t body[RF_PACKET_BUDGET] = {};
     const size_t fits = RF_PACKET_BUDGET - (2 + 255 + 29) - 2 /* compound */ - 2 - 1 /* part */;
     assert_true(rf_swim_queue_user(swim, 0, rf_slice(body, fits), RF_BROADCAST_QUIET));
     assert_false(rf_swim_queue_user(swim, 0, rf_slice(body, fits + 1), RF_BROADCAST_QUIET));
     /* A node with the longest name and metadata fits. */
     char name[RF_GOSSIP_NAME_SIZE_MAX + 1];
-    uint8_t meta[RF_META_SIZE_MAX] = {0};
+    uint8_t meta[RF_META_SIZE_MAX] = {};
     memset(name, 'n', sizeof(name) - 1);
     name[sizeof(name) - 1] = '\0';
     struct rf_message message = {.type = RF_MESSAGE_ALIVE,
@@ -213,5 +213,5 @@ int main(void)
         cmocka_unit_test(the_largest_overhead_is_that_of_the_longest_label_and_a_key),
         cmocka_unit_test(what_fits_no_packet_is_not_queued),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -70,7 +70,7 @@ static void only_the_first_pause_gives_a_suspect_more_than_it_had(void **state)
         quiet_until(now_ns + 100 * MS);
         tick_at(now_ns + 100 * MS);
         ran_ns += 100 * MS;
-        grace_ns = node("a")->suspicion == NULL ? 0 : node("a")->suspicion->deadline_ns - now_ns;
+        grace_ns = node("a")->suspicion == nullptr ? 0 : node("a")->suspicion->deadline_ns - now_ns;
         assert_true(grace_ns <= 4000 * MS);
         quiet_until(now_ns);
         tick_at(now_ns + 900 * MS);
@@ -123,7 +123,7 @@ static size_t note_push_pulls(uint64_t start_ns, uint64_t until_ns, uint64_t ret
     while (rf_swim_deadline_ns(swim) <= until_ns) {
         uint64_t deadline_ns = rf_swim_deadline_ns(swim);
         tick_at(deadline_ns > now_ns ? deadline_ns : now_ns);
-        if (strstr(outputs(), "pushPull") != NULL && count < 8) {
+        if (strstr(outputs(), "pushPull") != nullptr && count < 8) {
             ret_ms[count++] = (now_ns - start_ns) / MS;
         }
         struct rf_swim_exchange expired; /* the layer above ends them */
@@ -226,5 +226,5 @@ int main(void)
         CASE(who_learns_of_others_all_the_time_catches_up_for_one_interval),
         CASE(who_was_paused_catches_up_at_once_and_after_1_3_and_7_s),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

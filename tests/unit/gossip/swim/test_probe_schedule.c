@@ -40,7 +40,7 @@ static void start(size_t count, bool has_clock)
         config.address = address_of(i);
         uint64_t now_ns = (i + 1) * S;
         config.wall_ns = has_clock ? 1000000 * S + now_ns : 0;
-        assert_int_equal(rf_swim_new(&config, &out, i, now_ns, &nodes[i], NULL), 0);
+        assert_int_equal(rf_swim_new(&config, &out, i, now_ns, &nodes[i], nullptr), 0);
         for (size_t k = 0; k < count; k++) {
             name_of(k, name);
             struct rf_alive alive = {
@@ -63,7 +63,7 @@ static size_t target(size_t index, uint64_t now_ns)
 {
     const struct rf_node *node = rf_swim_probe_target(nodes[index], now_ns);
     assert_non_null(node);
-    return (size_t)strtoul(node->name + 1, NULL, 10);
+    return (size_t)strtoul(node->name + 1, nullptr, 10);
 }
 
 static void everybody_is_probed_by_one_other_in_each_interval(void **state)
@@ -90,7 +90,7 @@ static void a_round_takes_every_other_once_also_without_a_clock(void **state)
     for (int has_clock = 0; has_clock <= 1; has_clock++) {
         for (size_t count = 2; count <= NODES_MAX; count++) {
             start(count, has_clock == 1);
-            uint64_t last[NODES_MAX] = {0};
+            uint64_t last[NODES_MAX] = {};
             for (uint64_t k = 100; k < 400; k++) {
                 last[target(0, k * S)] = k;
                 for (size_t i = 1; i < count && k >= 100 + 2 * count; i++) {
@@ -153,5 +153,5 @@ int main(void)
         cmocka_unit_test(the_dead_get_no_turn_and_the_lonely_probe_nobody),
         cmocka_unit_test(who_leaves_probes_nobody),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -49,10 +49,10 @@ static const struct rf_swim_probe *recheck(const char *helper)
 {
     const struct rf_swim_probe *look = &swim->more_probes[0];
     first_look(helper);
-    assert_string_equal(refuse(&swim->probe), helper == NULL ? "" : "indirectPing>b");
+    assert_string_equal(refuse(&swim->probe), helper == nullptr ? "" : "indirectPing>b");
     uint64_t refused_ns = now_ns;
     assert_string_equal(run_ms(499), "");
-    assert_string_equal(run_ms(1), helper == NULL ? "ping>a" : "ping>a indirectPing>b");
+    assert_string_equal(run_ms(1), helper == nullptr ? "ping>a" : "ping>a indirectPing>b");
     assert_false(swim->probe.is_active); /* others have their turn */
     assert_string_equal(run_ms(499), "");
     assert_string_equal(run_ms(1), "tcp-ping>a ping>a");
@@ -78,7 +78,7 @@ static void who_refuses_twice_and_is_reached_by_no_helper_is_dead(void **state)
 static void without_helpers_two_refusals_are_enough(void **state)
 {
     (void)state;
-    refuse(recheck(NULL));
+    refuse(recheck(nullptr));
     assert_string_equal(run_ms(0), "leave:a");
     assert_int_equal(swim->awareness, 0);
 }
@@ -232,5 +232,5 @@ int main(void)
         CASE(others_are_probed_while_a_recheck_is_due),
         CASE(more_than_fit_are_suspected),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

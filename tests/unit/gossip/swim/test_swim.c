@@ -434,7 +434,7 @@ static void ping_is_answered_if_it_is_for_us(void **state)
     assert_string_equal(receive(&ping), "ack>s");
     ping.ping.node = rf_slice_text("you");
     assert_string_equal(receive(&ping), "");
-    ping.ping.node = rf_slice(NULL, 0);
+    ping.ping.node = rf_slice(nullptr, 0);
     ping.ping.source.port = 0; /* as of old peers: back to where it came from */
     assert_string_equal(receive(&ping), "ack>\xfa");
 }
@@ -451,7 +451,7 @@ static void unknown_peers_that_know_our_name_are_called_back_a_few_times(void **
         assert_null(strstr(receive(&ping), "pushPull")); /* not again in this interval */
         now_ns += swim->config.probe_interval_ns;
         struct rf_message nobody = ping;
-        nobody.ping.node = rf_slice(NULL, 0);
+        nobody.ping.node = rf_slice(nullptr, 0);
         assert_null(strstr(receive(&nobody), "pushPull"));
     }
     assert_null(strstr(receive(&ping), "pushPull"));
@@ -522,7 +522,7 @@ static void probe_that_is_acked_lowers_the_awareness_score(void **state)
 {
     (void)state;
     swim->awareness = 2;
-    start_probe(NULL);
+    start_probe(nullptr);
     struct rf_message ack = {.type = RF_MESSAGE_ACK, .ack = {.seq_no = swim->probe.seq_no + 1}};
     receive(&ack); /* not this probe's */
     assert_true(swim->probe.is_active);
@@ -559,7 +559,7 @@ static void probe_without_nacks_raises_the_awareness_score(void **state)
 static void probe_that_tcp_answers_is_no_failure(void **state)
 {
     (void)state;
-    start_probe(NULL);
+    start_probe(nullptr);
     tick_at(now_ns + 500 * MS);
     assert_string_equal(outputs(), "tcp-ping>a");
     rf_swim_ping_acked(swim, swim->probe.exchange_id, swim->probe.seq_no);
@@ -603,7 +603,7 @@ static void the_dead_are_told_of_it_until_they_are_removed(void **state)
     swim->config.pause_threshold_ns = 0;
     swim->gossip_at_ns = swim->push_pull_at_ns = swim->catch_up_at_ns = UINT64_MAX;
     size_t told_count = 0;
-    for (int i = 0; i < 200 && node("a") != NULL; i++) {
+    for (int i = 0; i < 200 && node("a") != nullptr; i++) {
         tick_at(now_ns + 1000 * MS);
         bool is_told = strcmp(outputs(), "dead>a") == 0;
         assert_true(!is_told || now_ns - dead_ns <= 60000 * MS);
@@ -693,7 +693,7 @@ static void configurations_out_of_range_are_refused(void **state)
     bad[5].vsn[0] = 0;
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         struct rf_swim *other;
-        struct rf_error err = {0};
+        struct rf_error err = {};
         assert_true(rf_swim_new(&bad[i], &out, 1, 1, &other, &err) < 0);
         assert_true(strlen(err.text) > 0);
     }
@@ -746,5 +746,5 @@ int main(void)
         CASE(update_is_announced_with_the_next_incarnation),
         CASE(configurations_out_of_range_are_refused),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -34,7 +34,7 @@ static int setup(void **state)
     config.name = "me";
     config.address = address_of('m', 7370);
     now_ns = 1000 * MS;
-    return rf_swim_new(&config, &out, 5, now_ns, &swim, NULL);
+    return rf_swim_new(&config, &out, 5, now_ns, &swim, nullptr);
 }
 
 static int teardown(void **state)
@@ -165,5 +165,5 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_state_of_many_wildcards_costs_few_scans, setup, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -148,8 +148,8 @@ static void broadcast_that_never_fits_is_not_queued_and_counts_as_finished(void 
     (void)state;
     rf_broadcast_fini(&queue);
     rf_broadcast_init(&queue, 2, 4, 1);
-    assert_false(
-        rf_broadcast_queue(&queue, rf_slice(NULL, 0), rf_slice_text("12345"), RF_BROADCAST_LEAVE));
+    assert_false(rf_broadcast_queue(&queue, rf_slice(nullptr, 0), rf_slice_text("12345"),
+                                    RF_BROADCAST_LEAVE));
     assert_true(rf_broadcast_finished(&queue, RF_BROADCAST_LEAVE));
     assert_int_equal(queue.dropped, 1);
     assert_true(put("", "1234"));
@@ -200,5 +200,5 @@ int main(void)
         QUEUE_TEST(broadcast_takes_no_more_than_the_count_allows),
         QUEUE_TEST(broadcast_limit_grows_with_the_digits_of_the_cluster),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -22,7 +22,7 @@ static void check_first(const struct rf_suspects *suspects, struct rf_node *cons
     uint64_t first_ns = UINT64_MAX;
     size_t count = 0;
     for (size_t i = 0; i < NODES; i++) {
-        if (nodes[i]->suspicion != NULL) {
+        if (nodes[i]->suspicion != nullptr) {
             uint64_t deadline_ns = nodes[i]->suspicion->deadline_ns;
             first_ns = deadline_ns < first_ns ? deadline_ns : first_ns;
             count++;
@@ -36,7 +36,7 @@ static void the_first_to_die_stands_in_front(void **state)
 {
     (void)state;
     struct rf_random random = {.state = 1};
-    struct rf_suspects suspects = {0};
+    struct rf_suspects suspects = {};
     struct rf_node *nodes[NODES];
     for (size_t i = 0; i < NODES; i++) {
         nodes[i] = calloc(1, sizeof(*nodes[i]));
@@ -45,7 +45,7 @@ static void the_first_to_die_stands_in_front(void **state)
     for (int step = 0; step < STEPS; step++) {
         struct rf_node *node = nodes[rf_random_below(&random, NODES)];
         const struct rf_suspicion suspicion = {.deadline_ns = 1 + rf_random_below(&random, 1000)};
-        if (node->suspicion == NULL) {
+        if (node->suspicion == nullptr) {
             assert_true(rf_suspects_add(&suspects, node, &suspicion));
         } else if (rf_random_below(&random, 2) == 0) {
             node->suspicion->deadline_ns /= 2;
@@ -66,5 +66,5 @@ static void the_first_to_die_stands_in_front(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(the_first_to_die_stands_in_front)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

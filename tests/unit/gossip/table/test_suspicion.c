@@ -94,5 +94,5 @@ int main(void)
         cmocka_unit_test(suspicion_in_a_cluster_of_three_starts_at_the_minimum),
         cmocka_unit_test(suspicion_takes_no_more_confirmations_than_its_limit),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -34,7 +34,7 @@ static const struct list {
     {.target = "/v1/groups/web?meta=zone=a"},
     {.target = "/v1/groups/web?state=alive,failed"},
     {.target = "/v1/groups/web?delta=true"},
-    {"/v1/groups/web", "accept", "text/event-stream", NULL, 0},
+    {"/v1/groups/web", "accept", "text/event-stream", nullptr, 0},
     {.target = "/members?group=web"},
     {.target = "/v1/sd/prometheus?group=web"},
     {"/R/Members", "content-type", "application/json", "{\"group\":\"web\"}", 15},
@@ -67,7 +67,7 @@ static unsigned below(unsigned end)
 
 static void put(const char *group, unsigned number, enum rf_member_state state)
 {
-    static const char *const metas[] = {NULL, "zone=a\n", "rack=\"<\xc3\xa4\nzone=b\n"};
+    static const char *const metas[] = {nullptr, "zone=a\n", "rack=\"<\xc3\xa4\nzone=b\n"};
     char id[16];
     char addr[200];
     snprintf(id, sizeof(id), "m%u", number);
@@ -77,7 +77,7 @@ static void put(const char *group, unsigned number, enum rf_member_state state)
     member.has_weight = true;
     member.meta = metas[below(3)];
     member.since_ms = below(1000000);
-    assert_true(rf_member_table_put(table, &member, NULL) >= 0);
+    assert_true(rf_member_table_put(table, &member, nullptr) >= 0);
 }
 
 static void drop(const char *group, unsigned number)
@@ -94,7 +94,7 @@ static void publish(bool has_shares)
     if (has_shares) {
         catalog = sample_commit(table);
     } else {
-        assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+        assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
     }
     context.catalog = catalog;
     rf_publish(&publisher, &catalog->published);
@@ -105,7 +105,7 @@ static void publish(bool has_shares)
 static int set_up(void **state)
 {
     (void)state;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
     rf_publisher_init(&publisher, &sample_commit(table)->published);
     for (unsigned i = 0; i < MEMBERS; i++) {
         put("web", i, RF_MEMBER_ALIVE);
@@ -113,7 +113,7 @@ static int set_up(void **state)
     publish(false);
     rf_watches_init(&watches, &counters);
     wake_fd = eventfd(0, EFD_CLOEXEC);
-    assert_int_equal(rf_encoder_start(&publisher, info.instance, 64 << 20, &encoder, NULL), 0);
+    assert_int_equal(rf_encoder_start(&publisher, info.instance, 64 << 20, &encoder, nullptr), 0);
     rf_encoder_add_client(encoder, &client, wake_fd);
     return 0;
 }
@@ -138,10 +138,10 @@ static void ignore_wake(void *unused, struct rf_client_state *woken)
 
 static void await_body(const struct rf_body_wait *wait)
 {
-    while (wait->client != NULL) {
+    while (wait->client != nullptr) {
         eventfd_t count;
         assert_int_equal(eventfd_read(wake_fd, &count), 0);
-        rf_encoder_collect(&client, ignore_wake, NULL);
+        rf_encoder_collect(&client, ignore_wake, nullptr);
     }
 }
 
@@ -152,9 +152,9 @@ static const struct rf_buffer *ask(struct rf_rpc *call, const struct list *list,
     context.encoder = through;
     rf_rpc_init(call, &client_state, &context);
     call->request.is_http2 = true;
-    rf_rpc_set_method(call, rf_slice_text(list->body != NULL ? "POST" : "GET"));
+    rf_rpc_set_method(call, rf_slice_text(list->body != nullptr ? "POST" : "GET"));
     rf_rpc_set_target(call, rf_slice_text(list->target));
-    if (list->header != NULL) {
+    if (list->header != nullptr) {
         rf_rpc_add_header(call, rf_slice_text(list->header), rf_slice_text(list->value));
     }
     rf_rpc_add_body(call, (const uint8_t *)list->body, list->body_size);
@@ -164,7 +164,7 @@ static const struct rf_buffer *ask(struct rf_rpc *call, const struct list *list,
         await_body(&call->wait);
         rf_api_answer(call, &context);
     }
-    if (call->reply.shared == NULL) {
+    if (call->reply.shared == nullptr) {
         fail_msg("%s: %.*s", list->target, (int)rf_writer_size(&call->reply.body),
                  rf_writer_data(&call->reply.body));
     }
@@ -212,7 +212,7 @@ static void a_list_that_reuses_bytes_equals_a_fresh_one_in_each_format(void **st
         for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
             struct rf_rpc calls[2];
             const struct rf_buffer *reused = ask(&calls[0], &lists[i], &client);
-            const struct rf_buffer *fresh = ask(&calls[1], &lists[i], NULL);
+            const struct rf_buffer *fresh = ask(&calls[1], &lists[i], nullptr);
             assert_true(rf_body_encoding_size(calls[0].reply.shared) > reused->end);
             assert_int_equal(reused->end, fresh->end);
             assert_memory_equal(reused->data, fresh->data, fresh->end);
@@ -233,7 +233,7 @@ static void write_id(struct rf_writer *out, const struct rf_member *member)
 static void encode_ids(struct rf_writer *out, const struct rf_body_view *view)
 {
     struct rf_tree_cursor cursor = rf_group_members(view->group, rf_slice_text(""), 0);
-    for (const struct rf_member *member; (member = rf_group_next(&cursor)) != NULL;) {
+    for (const struct rf_member *member; (member = rf_group_next(&cursor)) != nullptr;) {
         rf_body_write_member(out, view, member, cursor.value, write_id);
     }
 }
@@ -286,7 +286,8 @@ static void take_part(struct rf_rpc *call, struct rf_writer *text)
  */
 static unsigned count_stable_targets(const struct rf_writer *text)
 {
-    json_t *targets = json_loadb((const char *)rf_writer_data(text), rf_writer_size(text), 0, NULL);
+    json_t *targets =
+        json_loadb((const char *)rf_writer_data(text), rf_writer_size(text), 0, nullptr);
     assert_non_null(targets);
     char previous[32] = "";
     unsigned count = 0;
@@ -375,7 +376,7 @@ static void a_shortage_of_buffers_refuses_a_new_list_and_shrinks_the_parts_of_ot
     snprintf(meta, sizeof(meta), "pad=%03900d\n", 0);
     const struct rf_member large = {
         .id = "large", .group = "zoo", .addr = "h:80", .weight = 1, .meta = meta};
-    assert_true(rf_member_table_put(table, &large, NULL) >= 0);
+    assert_true(rf_member_table_put(table, &large, nullptr) >= 0);
     publish(false);
     struct rf_buffer_pool client_pool = {.size_max = UINT32_MAX};
     struct rf_writer text = {.pool = &client_pool};
@@ -421,5 +422,5 @@ int main(void)
             a_shortage_of_buffers_refuses_a_new_list_and_shrinks_the_parts_of_others, set_up,
             tear_down),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -46,7 +46,7 @@ static struct rf_info_source info = {
 
 static const char *found_in(const char *text, const char *part)
 {
-    return strstr(text, part) != NULL ? part : text;
+    return strstr(text, part) != nullptr ? part : text;
 }
 
 /* Feeds `text`, with the least room that the machine asks for. Returns all that it writes. */
@@ -82,8 +82,8 @@ static const char *after(uint64_t seconds)
 {
     context.now_ns += seconds * RF_S;
     rf_watches_scan(&watches, context.catalog, context.now_ns);
-    if (rf_watches_take(&watches) != NULL) {
-        rf_http_protocol.notify(&peer, &context, NULL, 0, &result);
+    if (rf_watches_take(&watches) != nullptr) {
+        rf_http_protocol.notify(&peer, &context, nullptr, 0, &result);
     }
     return result.deadline_ns != 0 && result.deadline_ns <= context.now_ns ? say("") : "";
 }
@@ -149,9 +149,9 @@ static void first_bytes_tell_the_version_of_http(void **state)
         {"PROPFIND", &rf_http_protocol},
         {"\x16", &rf_http_protocol},
         {"PRI ", &rf_http2_protocol},
-        {"PING\r", NULL},
-        {"SSH-", NULL},
-        {"A ", NULL},
+        {"PING\r", nullptr},
+        {"SSH-", nullptr},
+        {"A ", nullptr},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         const struct rf_protocol *protocol;
@@ -196,9 +196,9 @@ static void each_route_says_how_far_the_registry_can_be_trusted(void **state)
         for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
             assert_has(get(routes[i][0]),
                        cluster_state == RF_CLUSTER_UNAVAILABLE ? " 503 " : " 200 ");
-            assert_int_equal(strstr(heard, "\r\nregfast-stale: 1\r\n") != NULL,
+            assert_int_equal(strstr(heard, "\r\nregfast-stale: 1\r\n") != nullptr,
                              cluster_state == RF_CLUSTER_STALE);
-            assert_int_equal(strstr(heard, "\r\nregfast-stale: alone\r\n") != NULL,
+            assert_int_equal(strstr(heard, "\r\nregfast-stale: alone\r\n") != nullptr,
                              cluster_state == RF_CLUSTER_ALONE);
             if (cluster_state == RF_CLUSTER_ALONE) {
                 assert_has(get(routes[i][1]), "\r\nregfast-stale: alone\r\n");
@@ -297,7 +297,7 @@ static void one_member_is_returned_with_its_details(void **state)
                                      .ttl_s = 9,
                                      .source = RF_MEMBER_LEASE,
                                      .reason = RF_REASON_CHECK_FAILED};
-    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &member, nullptr), 1);
     publish();
     assert_has(
         get("/v1/groups/db/members/web-1"),
@@ -309,7 +309,7 @@ static void one_member_is_returned_with_its_details(void **state)
 
     struct rf_member twice = member;
     twice.meta = "a.b=1\na0=2\na_b=3\n";
-    assert_int_equal(rf_member_table_put(table, &twice, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &twice, nullptr), 1);
     publish();
     assert_has(get("/v1/sd/prometheus?group=db"),
                "\"lease\",\"__meta_regfast_meta_a0\":\"2\",\"__meta_regfast_meta_a_b\":\"3\",");
@@ -424,10 +424,10 @@ static void a_family_has_series_from_several_tables(void **state)
         {"c", RF_METRIC_regfast_gossip_bytes_total, "tcp,sent"},
         {"d_ms", RF_METRIC_process_cpu_seconds_total, ""},
     };
-    struct rf_counter values[] = {{11}, {22}, {0}, {1005}};
+    struct rf_counter values[] = {{11}, {22}, {}, {1005}};
     info.others[0] = (struct rf_counters_view){.info = rows, .counters = values, .count = 4};
     get("/metrics");
-    info.others[0] = (struct rf_counters_view){0};
+    info.others[0] = (struct rf_counters_view){};
     assert_has(heard,
                " counter\nregfast_gossip_bytes_total{transport=\"udp\",direction=\"sent\"} 11\n"
                "regfast_gossip_bytes_total{transport=\"tcp\",direction=\"sent\"} 0\n# HELP");
@@ -463,7 +463,7 @@ static void shares_are_what_keys_find(void **state)
     sample_put(table, "web", "web-1", "h:1", 10, RF_MEMBER_FAILED);
     join("web", "web-0");
     const struct rf_group *web = rf_catalog_group(context.catalog, "web", 3);
-    float found[4] = {0};
+    float found[4] = {};
     for (uint64_t i = 0; i < 65536; i++) {
         for (size_t at = 0; at < 4; at++) {
             found[at] +=
@@ -530,5 +530,5 @@ int main(void)
         TEST(a_busy_worker_answers_lookups_and_defers_the_rest),
         TEST(lookups_go_on_while_buffers_are_too_short_for_lists),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

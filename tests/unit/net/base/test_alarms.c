@@ -14,9 +14,9 @@ enum { COUNT = 100 };
 static void the_earliest_alarm_comes_first_whatever_is_set_moved_or_cleared(void **state)
 {
     (void)state;
-    struct rf_alarms alarms = {0};
-    struct rf_alarm all[COUNT] = {0};
-    uint64_t deadlines_ns[COUNT] = {0};
+    struct rf_alarms alarms = {};
+    struct rf_alarm all[COUNT] = {};
+    uint64_t deadlines_ns[COUNT] = {};
     unsigned seed = 1;
     for (size_t i = 0; i < COUNT; i++) {
         assert_true(rf_alarms_reserve(&alarms, i));
@@ -47,5 +47,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_earliest_alarm_comes_first_whatever_is_set_moved_or_cleared),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -72,7 +72,7 @@ static void buffer_keeps_what_is_appended_in_order(void **state)
         data[i] = (uint8_t)(i * 7 + i / 256);
     }
     struct rf_buffer_pool pool = {.size_max = 4U << 20};
-    struct rf_buffer *buffer = NULL;
+    struct rf_buffer *buffer = nullptr;
     struct rf_random random = {42};
     size_t appended = 0;
     size_t taken = 0;
@@ -100,7 +100,7 @@ static void buffer_append_over_the_limit_changes_nothing(void **state)
     (void)state;
     static const uint8_t data[100000] = {1, 2, 3};
     struct rf_buffer_pool pool = {.size_max = 2 * RF_BUFFER_SMALL_SIZE};
-    struct rf_buffer *buffer = NULL;
+    struct rf_buffer *buffer = nullptr;
     assert_true(rf_buffer_append(&pool, &buffer, data, 1000));
     struct rf_buffer *before = buffer;
     assert_false(rf_buffer_append(&pool, &buffer, data, sizeof(data)));
@@ -120,5 +120,5 @@ int main(void)
         cmocka_unit_test(buffer_keeps_what_is_appended_in_order),
         cmocka_unit_test(buffer_append_over_the_limit_changes_nothing),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -21,9 +21,9 @@ static struct rf_error err;
 
 static struct rf_keyring *keyring_of(const char *key)
 {
-    struct rf_keyring *keyring = NULL;
-    assert_int_equal(rf_keyring_new(&keyring, NULL), 0);
-    assert_int_equal(rf_keyring_add(keyring, rf_slice_text(key), NULL), 0);
+    struct rf_keyring *keyring = nullptr;
+    assert_int_equal(rf_keyring_new(&keyring, nullptr), 0);
+    assert_int_equal(rf_keyring_add(keyring, rf_slice_text(key), nullptr), 0);
     return keyring;
 }
 
@@ -38,10 +38,10 @@ static void connect_ends(const char *receiver_label)
 {
     assert_int_equal(rf_peer_framing_init(&sender, rf_slice_text("blue")), 0);
     assert_int_equal(rf_peer_framing_init(&receiver, rf_slice_text(receiver_label)), 0);
-    assert_int_equal(receive(&receiver, NULL, sender.ours, RF_PEER_PREFACE_SIZE - 1), 0);
-    assert_int_equal(receive(&receiver, NULL, sender.ours, RF_PEER_PREFACE_SIZE),
+    assert_int_equal(receive(&receiver, nullptr, sender.ours, RF_PEER_PREFACE_SIZE - 1), 0);
+    assert_int_equal(receive(&receiver, nullptr, sender.ours, RF_PEER_PREFACE_SIZE),
                      RF_PEER_PREFACE_SIZE);
-    assert_int_equal(receive(&sender, NULL, receiver.ours, RF_PEER_PREFACE_SIZE),
+    assert_int_equal(receive(&sender, nullptr, receiver.ours, RF_PEER_PREFACE_SIZE),
                      RF_PEER_PREFACE_SIZE);
 }
 
@@ -80,8 +80,8 @@ static void different_keys_are_named_as_the_cause(void **state)
         struct rf_keyring *sender, *receiver;
         const char *text;
     } cases[] = {{one, other, "no key decrypts"},
-                 {one, NULL, "has no key"},
-                 {NULL, one, "does not encrypt"}};
+                 {one, nullptr, "has no key"},
+                 {nullptr, one, "does not encrypt"}};
     for (size_t i = 0; i < 3; i++) {
         connect_ends("blue");
         assert_int_equal(receive(&receiver, cases[i].receiver, frame, send_secret(cases[i].sender)),
@@ -90,7 +90,7 @@ static void different_keys_are_named_as_the_cause(void **state)
     }
     rf_keyring_set_verify(one, false, true); /* while encryption is being turned on */
     connect_ends("blue");
-    assert_true(receive(&receiver, one, frame, send_secret(NULL)) > 0);
+    assert_true(receive(&receiver, one, frame, send_secret(nullptr)) > 0);
     rf_keyring_free(one);
     rf_keyring_free(other);
 }
@@ -99,11 +99,11 @@ static void the_first_frame_is_small_and_a_newer_version_is_accepted(void **stat
 {
     (void)state;
     connect_ends("blue");
-    assert_int_equal(receive(&receiver, NULL, (const uint8_t[]){0, 16, 0, 0, 0}, 5), RF_ELIMIT);
+    assert_int_equal(receive(&receiver, nullptr, (const uint8_t[]){0, 16, 0, 0, 0}, 5), RF_ELIMIT);
     sender.ours[3] = RF_PEER_VERSION + 1;
     assert_int_equal(rf_peer_framing_init(&receiver, rf_slice_text("")), 0);
-    assert_int_equal(receive(&receiver, NULL, (const uint8_t *)"GET", 3), RF_EMALFORMED);
-    assert_int_equal(receive(&receiver, NULL, sender.ours, RF_PEER_PREFACE_SIZE),
+    assert_int_equal(receive(&receiver, nullptr, (const uint8_t *)"GET", 3), RF_EMALFORMED);
+    assert_int_equal(receive(&receiver, nullptr, sender.ours, RF_PEER_PREFACE_SIZE),
                      RF_PEER_PREFACE_SIZE);
 }
 
@@ -133,5 +133,5 @@ int main(void)
         cmocka_unit_test(the_first_frame_is_small_and_a_newer_version_is_accepted),
         cmocka_unit_test(a_stream_with_known_bytes_is_read),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -14,9 +14,9 @@ static struct rf_rpc call;
 static struct rf_request request;
 
 static const struct rf_route routes[] = {
-    {"/a/{x}/b/{y}", RF_ALLOW_GET, RF_METHOD_MEMBERS, RF_ACCESS_PUBLIC, NULL, 0, NULL},
-    {"/a/{x}/{rest...}", RF_ALLOW_GET, RF_METHOD_MATCH, RF_ACCESS_PUBLIC, NULL, 0, NULL},
-    {"/a", RF_ALLOW_GET, RF_METHOD_GROUPS, RF_ACCESS_PUBLIC, NULL, 0, NULL},
+    {"/a/{x}/b/{y}", RF_ALLOW_GET, RF_METHOD_MEMBERS, RF_ACCESS_PUBLIC, nullptr, 0, nullptr},
+    {"/a/{x}/{rest...}", RF_ALLOW_GET, RF_METHOD_MATCH, RF_ACCESS_PUBLIC, nullptr, 0, nullptr},
+    {"/a", RF_ALLOW_GET, RF_METHOD_GROUPS, RF_ACCESS_PUBLIC, nullptr, 0, nullptr},
 };
 
 #define assert_slice(slice, text) assert_true(rf_slice_equal_text(slice, text))
@@ -29,7 +29,7 @@ static void add_header(const char *name, const char *value)
 static void begin(void)
 {
     pool.size_max = 1 << 20;
-    rf_rpc_init(&call, NULL, &context);
+    rf_rpc_init(&call, nullptr, &context);
     rf_rpc_set_method(&call, rf_slice_text("GET"));
 }
 
@@ -46,7 +46,7 @@ static void end(void)
     rf_rpc_fini(&call);
     assert_int_equal(pool.size, 0);
     rf_buffer_pool_fini(&pool);
-    pool = (struct rf_buffer_pool){0};
+    pool = (struct rf_buffer_pool){};
 }
 
 static void patterns_match_segments_and_the_rest_of_a_path(void **state)
@@ -57,17 +57,17 @@ static void patterns_match_segments_and_the_rest_of_a_path(void **state)
         int index; /* -1: no route */
         const char *x, *last;
     } cases[] = {
-        {"/a/1/b/2", 0, "1", "2"},   {"/a/1%2F1/b/%2B+", 0, "1/1", "++"},
-        {"/a//b/", 0, "", ""},       {"/a/1/b/2/3", 1, "1", "b/2/3"},
-        {"/a/1/?q=/b/", 1, "1", ""}, {"/a?x=1", 2, NULL, NULL},
-        {"/a/1", -1, NULL, NULL},    {"/ab", -1, NULL, NULL},
-        {"/", -1, NULL, NULL},       {"?", -1, NULL, NULL},
+        {"/a/1/b/2", 0, "1", "2"},      {"/a/1%2F1/b/%2B+", 0, "1/1", "++"},
+        {"/a//b/", 0, "", ""},          {"/a/1/b/2/3", 1, "1", "b/2/3"},
+        {"/a/1/?q=/b/", 1, "1", ""},    {"/a?x=1", 2, nullptr, nullptr},
+        {"/a/1", -1, nullptr, nullptr}, {"/ab", -1, nullptr, nullptr},
+        {"/", -1, nullptr, nullptr},    {"?", -1, nullptr, nullptr},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         begin();
         assert_ptr_equal(route(cases[i].target),
-                         cases[i].index < 0 ? NULL : &routes[cases[i].index]);
-        if (cases[i].x != NULL) {
+                         cases[i].index < 0 ? nullptr : &routes[cases[i].index]);
+        if (cases[i].x != nullptr) {
             assert_slice(rf_request_param(&request, "x"), cases[i].x);
             assert_slice(rf_request_param(&request, cases[i].index == 0 ? "y" : "rest"),
                          cases[i].last);
@@ -156,5 +156,5 @@ int main(void)
         cmocka_unit_test(a_header_that_cannot_be_stored_is_never_dropped_silently),
         cmocka_unit_test(handler_state_lasts_until_the_call_ends),
     };
-    return cmocka_run_group_tests_name("router", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("router", tests, nullptr, nullptr);
 }

@@ -99,5 +99,5 @@ int main(void)
         cmocka_unit_test(spin_adaptive_does_not_poll_for_requests_that_come_seldom),
         cmocka_unit_test(busy_poll_is_parsed_or_refused_by_name),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -55,7 +55,7 @@ static void each_http_route_declares_its_access_and_its_group(void **state)
     (void)state;
     for (const struct rf_route *route = rf_routes; route < rf_routes + rf_routes_count; route++) {
         const bool has_group =
-            strstr(route->pattern, "{group}") != NULL ||
+            strstr(route->pattern, "{group}") != nullptr ||
             (route->flags & (RF_ROUTE_GROUP_IN_QUERY | RF_ROUTE_GROUP_IN_BODY)) != 0;
         const bool is_write =
             route->method != RF_METHOD_ROUTE && /* a proxy passes on any method */
@@ -75,7 +75,7 @@ static void each_grpc_method_declares_its_access_and_has_its_group(void **state)
     for (size_t i = 0; i < rf_grpc_routes_count; i++) {
         const struct rf_grpc_route *route = &rf_grpc_routes[i];
         const bool has_group =
-            protobuf_c_message_descriptor_get_field_by_name(route->request, "group") != NULL;
+            protobuf_c_message_descriptor_get_field_by_name(route->request, "group") != nullptr;
         if ((allowed[route->label] & 1U << route->access) == 0 ||
             has_group != is_for_group(route->access)) {
             fail_msg("%s/%s declares the access %d", route->service, route->name, route->access);
@@ -97,7 +97,7 @@ static void an_undeclared_access_is_refused_even_without_tokens(void **state)
 {
     (void)state;
     const struct rf_service_context context = {.principal.is_admin = true};
-    assert_int_equal(rf_authorize(&context, NULL, 0, rf_slice_text("web"), NULL), -EACCES);
+    assert_int_equal(rf_authorize(&context, nullptr, 0, rf_slice_text("web"), nullptr), -EACCES);
 }
 
 /* All pairs of patterns over short names, against a filter of every group. */
@@ -118,7 +118,7 @@ static void a_filtered_list_skips_no_readable_group(void **state)
         (void)sprintf(line, "dns read:%s%s read:%s%s", names[i / 4 % COUNT], i & 1 ? "*" : "",
                       names[i / 4 / COUNT], i & 2 ? "*" : "");
         struct rf_tokens *tokens;
-        assert_int_equal(rf_tokens_parse(rf_slice_text(line), &tokens, NULL), 0);
+        assert_int_equal(rf_tokens_parse(rf_slice_text(line), &tokens, nullptr), 0);
         const struct rf_slice patterns = rf_tokens_dns(tokens)->patterns[RF_GRANT_READ];
         struct rf_group_list list = rf_group_list(catalog, patterns, rf_slice_text(""));
         RF_TREE_EACH(struct rf_group, group, catalog->groups) {
@@ -142,5 +142,5 @@ int main(void)
         cmocka_unit_test(an_undeclared_access_is_refused_even_without_tokens),
         cmocka_unit_test(a_filtered_list_skips_no_readable_group),
     };
-    return cmocka_run_group_tests_name("authorize", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("authorize", tests, nullptr, nullptr);
 }

@@ -24,8 +24,8 @@ static void look_up(uint32_t changes_count)
     for (uint64_t i = 0; i < RF_WIRE_KEYS_MAX; i++) {
         hashes[i] = i * 0x9e3779b97f4a7c15;
     }
-    struct rf_batch batch = {0};
-    struct rf_without without = {0};
+    struct rf_batch batch = {};
+    struct rf_without without = {};
     uint32_t turn = 0;
     for (bool is_done = false; !is_done; turn++) {
         if (turn < changes_count) {
@@ -64,7 +64,7 @@ static void turns_stay_short_in_a_large_group_that_keeps_changing(void **state)
     for (uint64_t i = 0; i < RF_WIRE_KEYS_MAX; i++) {
         hashes[i] = i * 0x9e3779b97f4a7c15;
     }
-    struct rf_batch batch = {0};
+    struct rf_batch batch = {};
     for (uint32_t step = 0, done_count = 0; done_count < 3; step++) {
         char id[16];
         (void)snprintf(id, sizeof(id), "m%u", step < MEMBERS ? step : step % 20 * 149);
@@ -73,15 +73,15 @@ static void turns_stay_short_in_a_large_group_that_keeps_changing(void **state)
         if (step < MEMBERS) {
             continue;
         }
-        struct rf_catalog *catalog = NULL;
-        assert_true(rf_member_table_commit(table, &catalog, NULL) >= 0 && catalog != NULL);
+        struct rf_catalog *catalog = nullptr;
+        assert_true(rf_member_table_commit(table, &catalog, nullptr) >= 0 && catalog != nullptr);
         const struct rf_without without = {.group = rf_catalog_group(catalog, "large", 5)};
         size_t work = 0;
         if (rf_batch_continue(&batch, &without, hashes, RF_WIRE_KEYS_MAX, &work)) {
             for (size_t i = 0; i < RF_WIRE_KEYS_MAX; i++) {
                 assert_int_equal(batch.slots[i], rf_ring_owner(without.group->ring, hashes[i]));
             }
-            batch = (struct rf_batch){0};
+            batch = (struct rf_batch){};
             done_count++;
         }
         assert_true(work < 2 * RF_BATCH_WORK_SIZE);
@@ -96,5 +96,5 @@ int main(void)
         cmocka_unit_test(a_batch_yields_and_ends_with_the_owners_of_one_version),
         cmocka_unit_test(turns_stay_short_in_a_large_group_that_keeps_changing),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

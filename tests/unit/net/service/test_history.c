@@ -28,8 +28,8 @@ static int set_up(void **state)
     (void)state;
     history = rf_history_new();
     now_ms = 1000000;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
-    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
+    assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
     return add(catalog, catalog, now_ms);
 }
 
@@ -46,12 +46,12 @@ static void put(const char *group, const char *id, const char *addr, uint32_t we
 {
     const struct rf_member member = {
         .id = id, .group = group, .addr = addr, .weight = weight, .has_weight = true};
-    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &member, nullptr), 1);
 }
 
 static const char *state_of(struct rf_member_summary standing)
 {
-    return standing.addr != NULL ? rf_member_state_name(standing.state) : "-";
+    return standing.addr != nullptr ? rf_member_state_name(standing.state) : "-";
 }
 
 struct seen {
@@ -67,7 +67,7 @@ static void see(void *context, const struct rf_change *change)
     const size_t used = strlen(seen->text);
     if (change->at_ms == now_ms) {
         (void)snprintf(seen->text + used, sizeof(seen->text) - used, "%s/%s %s %s %u > %s %u;",
-                       change->group, change->id != NULL ? change->id : "*", change->reason,
+                       change->group, change->id != nullptr ? change->id : "*", change->reason,
                        state_of(change->before), change->before.weight, state_of(change->after),
                        change->after.weight);
     }
@@ -78,7 +78,7 @@ static void see(void *context, const struct rf_change *change)
 static const struct seen *look(const char *group, const char *id)
 {
     static struct seen seen;
-    seen = (struct seen){0};
+    seen = (struct seen){};
     const struct rf_history_query query = {
         .group = rf_slice_text(group), .id = rf_slice_text(id), .limit = RF_HISTORY_CHANGES_MAX};
     seen.span = rf_history_read(history, &query, see, &seen);
@@ -88,7 +88,7 @@ static const struct seen *look(const char *group, const char *id)
 static void advance(void)
 {
     struct rf_catalog *next;
-    assert_int_equal(rf_member_table_commit(table, &next, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &next, nullptr), 0);
     (void)add(catalog, next, ++now_ms);
     rf_catalog_free(catalog);
     catalog = next;
@@ -119,7 +119,7 @@ static void each_kind_of_change_is_found(void **state)
                                       .has_weight = true,
                                       .state = RF_MEMBER_FAILED,
                                       .reason = RF_REASON_CRASHED};
-    assert_int_equal(rf_member_table_put(table, &crashed, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &crashed, nullptr), 1);
     assert_string_equal(commit(), "web/c crashed alive 1 > failed 1;");
     assert_int_equal(
         rf_member_table_remove(table, "web", "a") + rf_member_table_remove(table, "web", "c"), 2);
@@ -207,7 +207,7 @@ static void a_flood_in_other_groups_erases_no_history(void **state)
                 history, &(struct rf_change){.at_ms = now_ms, .group = name, .reason = "removed"}));
         }
         struct rf_catalog *before = catalog;
-        assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+        assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
         assert_true(add(before, catalog, ++now_ms));
         rf_catalog_free(before);
     }
@@ -235,7 +235,7 @@ static void a_large_file_is_limited_while_it_is_restored(void **state)
     }
     size_t count = 0;
     struct rf_history_span span;
-    assert_true(rf_history_follow(history, &(uint64_t){0}, count_change, &count, &span));
+    assert_true(rf_history_follow(history, &(uint64_t){}, count_change, &count, &span));
     assert_uint_in_range(count, count_max / 8, count_max);
     assert_int_equal(span.since_ms, 2 + 3 * count_max - count);
     assert_int_equal(look(name, "")->count, 1);
@@ -282,7 +282,7 @@ static void a_restart_notes_the_groups_that_differ(void **state)
     advance();
     struct rf_history *next = rf_history_new();
     struct rf_history_span span;
-    assert_true(rf_history_follow(history, &(uint64_t){0}, copy_change, next, &span));
+    assert_true(rf_history_follow(history, &(uint64_t){}, copy_change, next, &span));
     rf_history_restore_span(next, &span);
     rf_history_free(history);
     history = next;
@@ -329,5 +329,5 @@ int main(void)
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_restart_notes_the_groups_that_differ, set_up, tear_down),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

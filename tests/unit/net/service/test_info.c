@@ -63,7 +63,7 @@ static void info_of_as_many_workers_as_there_may_be_fits_its_room(void **state)
     assert_true(size > 0 && size <= room);
     struct rf_wire_info_reply decoded;
     assert_int_equal(rf_wire_info_reply_decode(reply + RF_WIRE_HEADER_SIZE,
-                                               size - RF_WIRE_HEADER_SIZE, &decoded, NULL),
+                                               size - RF_WIRE_HEADER_SIZE, &decoded, nullptr),
                      0);
     assert_int_equal(rf_info_reply_encode(reply, size - 1, 1, &source, &catalog, 0), 0);
     free(reply);
@@ -74,5 +74,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(info_of_as_many_workers_as_there_may_be_fits_its_room),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

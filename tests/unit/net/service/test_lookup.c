@@ -10,9 +10,9 @@
 
 static const char *describe(struct rf_result result)
 {
-    assert_int_equal(result.message == NULL,
+    assert_int_equal(result.message == nullptr,
                      result.code == RF_CODE_OK && result.state < RF_CLUSTER_STALE);
-    assert_true(result.code == RF_CODE_OK || result.group == NULL);
+    assert_true(result.code == RF_CODE_OK || result.group == nullptr);
     return result.code == RF_CODE_OK && result.state != RF_CLUSTER_CURRENT
                ? rf_cluster_state_name(result.state)
                : rf_code_name(result.code);
@@ -73,7 +73,7 @@ static void each_group_waits_for_the_longest_ttl_of_its_running_members(void **s
     };
     struct rf_member_table *table = sample_member_table();
     for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++) {
-        assert_int_equal(rf_member_table_put(table, &members[i], NULL), 1);
+        assert_int_equal(rf_member_table_put(table, &members[i], nullptr), 1);
     }
     assert_true(
         rf_member_table_set_freshness(table, (struct rf_freshness){.current_s = 5, .alone_s = 59}));
@@ -96,8 +96,8 @@ static void each_group_waits_for_the_longest_ttl_of_its_running_members(void **s
 static void a_registry_that_does_not_list_itself_yet_denies_no_group(void **state)
 {
     (void)state;
-    assert_string_equal(describe(rf_service_resolve(&(struct rf_catalog){0}, rf_slice_text("web"),
-                                                    NULL, RF_NEED_MEMBERS)),
+    assert_string_equal(describe(rf_service_resolve(&(struct rf_catalog){}, rf_slice_text("web"),
+                                                    nullptr, RF_NEED_MEMBERS)),
                         "unavailable");
 }
 
@@ -124,5 +124,5 @@ int main(void)
         cmocka_unit_test(a_registry_that_does_not_list_itself_yet_denies_no_group),
         cmocka_unit_test(the_list_is_stale_only_if_it_may_lack_a_group),
     };
-    return cmocka_run_group_tests_name("lookup", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("lookup", tests, nullptr, nullptr);
 }

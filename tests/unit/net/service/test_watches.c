@@ -43,9 +43,9 @@ static void watch(struct rf_peer *peer, unsigned number)
     char name[32];
     int size = snprintf(name, sizeof(name), "group-%u", number);
     const struct rf_wire_watch_request request = {.group = rf_slice(name, (size_t)size)};
-    const struct rf_service_context context = context_of(NULL);
+    const struct rf_service_context context = context_of(nullptr);
     const struct rf_wire_header header = {.op = RF_WIRE_WATCH, .request_id = number};
-    assert_int_equal(rf_binary_watch_start(peer, &context, &request, &header, NULL), 0);
+    assert_int_equal(rf_binary_watch_start(peer, &context, &request, &header, nullptr), 0);
 }
 
 static void table_of_watched_groups_is_as_large_as_they_are_many(void **state)
@@ -78,7 +78,7 @@ static unsigned longest_bucket(const struct rf_hash_table *buckets)
     unsigned longest = 0;
     for (size_t i = 0; i < buckets->buckets_count; i++) {
         unsigned count = 0;
-        for (struct rf_hash_table_link *link = buckets->buckets[i]; link != NULL;
+        for (struct rf_hash_table_link *link = buckets->buckets[i]; link != nullptr;
              link = link->next) {
             count++;
         }
@@ -108,8 +108,8 @@ static void names_cannot_be_picked_for_one_bucket(void **state)
 
 static void publish(void)
 {
-    struct rf_catalog *catalog = NULL;
-    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+    struct rf_catalog *catalog = nullptr;
+    assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
     assert_non_null(catalog);
     rf_publish(&publisher, &catalog->published);
     (void)rf_publisher_reclaim(&publisher);
@@ -128,7 +128,7 @@ static void change_group(unsigned number, bool is_there, const char *addr)
                                      .weight = 1,
                                      .has_weight = true,
                                      .state = RF_MEMBER_ALIVE};
-    int code = is_there ? rf_member_table_put(table, &member, NULL)
+    int code = is_there ? rf_member_table_put(table, &member, nullptr)
                         : rf_member_table_remove(table, name, id);
     assert_int_equal(code, 1);
 }
@@ -147,7 +147,7 @@ static bool run_round(void)
     rf_watches_scan(&watches, context.catalog, now_ns);
     for (unsigned i = 0; i < RF_WATCH_ROUND_MAX; i++) {
         struct rf_client_state *client_state = rf_watches_take(&watches);
-        if (client_state == NULL) {
+        if (client_state == nullptr) {
             break;
         }
         struct rf_peer *peer = RF_CONTAINER(client_state, struct rf_peer, client_state);
@@ -184,11 +184,11 @@ static void pass_ms(unsigned ms)
 static int start(void **state)
 {
     (void)state;
-    struct rf_catalog *first = NULL;
+    struct rf_catalog *first = nullptr;
     memset(peers, 0, sizeof(peers));
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
     change_group(GROUPS, true, "a"); /* a registry without any group is still starting */
-    assert_int_equal(rf_member_table_commit(table, &first, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &first, nullptr), 0);
     rf_publisher_init(&publisher, &first->published);
     assert_int_equal(rf_reader_init(&reader, &publisher), 0);
     now_ns = 1000 * (uint64_t)RF_MS;
@@ -386,7 +386,7 @@ static void group_that_ends_during_a_look_is_told_to_have_ended(void **state)
         }
         told_nothing();
         for (size_t i = 0; i < count; i++) {
-            change_group(numbers[i], false, NULL);
+            change_group(numbers[i], false, nullptr);
         }
         publish();
         pass_ms(GROUPS * RF_WATCH_SCAN_NS / RF_MS + 1);
@@ -436,5 +436,5 @@ int main(void)
         WATCH_TEST(group_that_ends_during_a_look_is_told_to_have_ended),
         WATCH_TEST(watches_may_begin_and_end_during_a_look),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

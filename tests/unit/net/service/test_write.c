@@ -38,7 +38,7 @@ static int set_up(void **state)
     (void)state;
     wake_fd = eventfd(0, EFD_NONBLOCK);
     writes = (struct rf_writes){.inbox = rf_write_inbox_new(wake_fd)};
-    client_state = (struct rf_client_state){0};
+    client_state = (struct rf_client_state){};
     wakes_count = 0;
     context = (struct rf_service_context){
         .info = &info, .counters = &counters, .writes = &writes, .pool = &pool, .now_ns = RF_S};
@@ -48,7 +48,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     (void)state;
-    if (writes.inbox != NULL) {
+    if (writes.inbox != nullptr) {
         rf_write_inbox_close(writes.inbox);
     }
     assert_int_equal(close(wake_fd), 0);
@@ -67,8 +67,8 @@ static struct rf_pending_write *submit_held(uint64_t sequence)
                                              .sequence = sequence,
                                              .is_held = true};
     const struct rf_write_caller caller = {.client_state = &client_state};
-    struct rf_pending_write *pending = NULL;
-    assert_int_equal(rf_service_start_lease(&context, &caller, &request, &pending, NULL), 0);
+    struct rf_pending_write *pending = nullptr;
+    assert_int_equal(rf_service_start_lease(&context, &caller, &request, &pending, nullptr), 0);
     rf_writes_submit(&writes, pending);
     pending->recheck_ns = 0;
     return pending;
@@ -76,11 +76,11 @@ static struct rf_pending_write *submit_held(uint64_t sequence)
 
 static struct rf_pending_write *take(void)
 {
-    struct rf_list taken = {0};
+    struct rf_list taken = {};
     rf_write_queue_take(&queue, &taken);
     assert_ptr_equal(taken.first, taken.last);
     struct rf_pending_write *pending = RF_LIST_FIRST(&taken, struct rf_pending_write, link);
-    if (pending != NULL) {
+    if (pending != nullptr) {
         rf_list_remove(&taken, &pending->link);
     }
     return pending;
@@ -92,7 +92,7 @@ static void a_write_may_complete_after_its_worker_has_ended(void **state)
     struct rf_pending_write *pending = submit_held(1);
     rf_service_end_write(&writes, pending);
     rf_write_inbox_close(writes.inbox);
-    writes.inbox = NULL;
+    writes.inbox = nullptr;
     assert_ptr_equal(take(), pending);
     assert_true(rf_pending_write_is_abandoned(pending));
     rf_pending_write_complete(pending);
@@ -109,7 +109,7 @@ static void a_close_during_the_put_follows_it_with_its_instance(void **state)
     client_state.is_closed_by_client = true;
     rf_service_end_write(&writes, pending);
     rf_pending_write_complete(pending);
-    rf_writes_collect(&writes, count_wake, NULL);
+    rf_writes_collect(&writes, count_wake, nullptr);
     assert_ptr_equal(take(), pending);
     assert_true(pending->request.op == RF_LEASE_CLOSED &&
                 pending->request.lease.member.instance == 7);
@@ -130,7 +130,7 @@ static void a_stopping_registry_does_not_report_a_close(void **state)
 {
     (void)state;
     struct rf_pending_write *pending = submit_held(1);
-    sample_run_writes(&context, count_wake, NULL);
+    sample_run_writes(&context, count_wake, nullptr);
     answer(pending, RF_CODE_OK);
     client_state.is_closed_by_client = true;
     rf_writes_end_held(&client_state, true);
@@ -144,7 +144,7 @@ static void a_close_carries_the_greatest_number_that_was_executed(void **state)
     for (size_t i = 0; i < 4; i++) {
         puts[i] = submit_held(i + 1);
     }
-    sample_run_writes(&context, count_wake, NULL);
+    sample_run_writes(&context, count_wake, nullptr);
     puts[3]->result.code = -ECANCELED;
     answer(puts[0], RF_CODE_OK);
     answer(puts[2], RF_CODE_OK);
@@ -162,7 +162,7 @@ static void an_unconfirmed_renewal_ends_the_hold(void **state)
     (void)state;
     struct rf_pending_write *first = submit_held(1);
     struct rf_pending_write *second = submit_held(2);
-    sample_run_writes(&context, count_wake, NULL);
+    sample_run_writes(&context, count_wake, nullptr);
     second->lease_result.is_confirmed = false;
     answer(first, RF_CODE_OK);
     answer(second, RF_CODE_UNCONFIRMED);
@@ -173,18 +173,18 @@ static void at_the_memory_limit_held_leases_are_renewed_and_refusals_noted(void 
 {
     (void)state;
     struct rf_pending_write *first = submit_held(1);
-    sample_run_writes(&context, count_wake, NULL);
+    sample_run_writes(&context, count_wake, nullptr);
     answer(first, RF_CODE_OK);
     atomic_fetch_add(&queue.pending_size, RF_PENDING_WRITES_SIZE_MAX);
     struct rf_pending_write *second = submit_held(2);
-    sample_run_writes(&context, count_wake, NULL);
+    sample_run_writes(&context, count_wake, nullptr);
     answer(second, RF_CODE_OK);
 
     const struct rf_lease_request other = {
         .lease.member = {.group = "web", .id = "b", .addr = "h:1", .ttl_s = 3}};
     const struct rf_write_caller caller = {.client_state = &client_state};
     assert_int_equal(rf_renewals_refused_ns(&queue.renewals, &other.lease.member), 0);
-    assert_int_equal(rf_service_start_lease(&context, &caller, &other, &second, NULL), -ENOMEM);
+    assert_int_equal(rf_service_start_lease(&context, &caller, &other, &second, nullptr), -ENOMEM);
     assert_int_not_equal(rf_renewals_refused_ns(&queue.renewals, &other.lease.member), 0);
     assert_int_equal(rf_counter_get(&counters.writes_refused), 1);
     atomic_fetch_sub(&queue.pending_size, RF_PENDING_WRITES_SIZE_MAX);
@@ -201,7 +201,7 @@ static void a_held_lease_shares_only_a_stored_record_that_equals_its_request(voi
     (void)state;
     for (uint32_t grace_s = 0; grace_s < 2; grace_s++) {
         struct rf_pending_write *put = submit_held(1 + grace_s);
-        sample_run_writes(&context, count_wake, NULL);
+        sample_run_writes(&context, count_wake, nullptr);
         struct rf_lease lease = put->request.lease;
         lease.member.weight = RF_REPLICAS_DEFAULT;
         lease.member.since_ms = 1;
@@ -213,9 +213,9 @@ static void a_held_lease_shares_only_a_stored_record_that_equals_its_request(voi
             .is_held = true};
         answer(put, RF_CODE_OK);
         assert_int_equal(client_state.held_leases->lease == stored, grace_s == 0);
-        assert_true(rf_held_lease_is_renewal(client_state.held_leases, NULL, &request));
+        assert_true(rf_held_lease_is_renewal(client_state.held_leases, nullptr, &request));
         request.lease.member.has_weight = true;
-        assert_false(rf_held_lease_is_renewal(client_state.held_leases, NULL, &request));
+        assert_false(rf_held_lease_is_renewal(client_state.held_leases, nullptr, &request));
     }
     rf_writes_end_held(&client_state, false);
 }
@@ -226,11 +226,11 @@ static void an_old_write_returns_once_for_a_recheck(void **state)
     struct rf_pending_write *pending = submit_held(1);
     pending->recheck_ns = 1;
     assert_null(take());
-    rf_writes_collect(&writes, count_wake, NULL);
+    rf_writes_collect(&writes, count_wake, nullptr);
     assert_true(wakes_count == 0 && writes.staged.first == &pending->link);
     rf_writes_submit(&writes, pending);
     assert_int_equal(pending->recheck_ns, 0);
-    sample_run_writes(&context, count_wake, NULL);
+    sample_run_writes(&context, count_wake, nullptr);
     assert_int_equal(wakes_count, 1);
     rf_service_end_write(&writes, pending);
 }
@@ -253,5 +253,5 @@ int main(void)
             a_held_lease_shares_only_a_stored_record_that_equals_its_request, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_old_write_returns_once_for_a_recheck, set_up, tear_down),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

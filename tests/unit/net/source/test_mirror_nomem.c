@@ -43,7 +43,7 @@ static void open_mirror(int index, const char *scope, int fd)
                                             .scope = scope,
                                             .data_dir_fd = fd};
     rf_mirror_free(mirrors[index]);
-    assert_int_equal(rf_mirror_new(&config, &mirrors[index], NULL), 0);
+    assert_int_equal(rf_mirror_new(&config, &mirrors[index], nullptr), 0);
     struct rf_source *source = rf_mirror_source(mirrors[index]);
     reconciler->sources[index].source = source;
     source->tick(source); /* as in the reconciler's first round */
@@ -52,11 +52,11 @@ static void open_mirror(int index, const char *scope, int fd)
 static void clear_table(void)
 {
     rf_catalog_free(catalog);
-    catalog = NULL;
+    catalog = nullptr;
     rf_reconciler_fini(reconciler);
     rf_member_table_free(reconciler->table);
     reconciler->default_spec = RF_PLACEMENT_SPEC(RF_PLACEMENT_V2);
-    assert_int_equal(rf_member_table_new(reconciler->default_spec, &reconciler->table, NULL), 0);
+    assert_int_equal(rf_member_table_new(reconciler->default_spec, &reconciler->table, nullptr), 0);
 }
 
 static int setup(void **state)
@@ -65,7 +65,7 @@ static int setup(void **state)
     static struct rf_reconciler storage;
     reconciler = memset(&storage, 0, sizeof(storage));
     gossiping = 0;
-    gossip_member.id = NULL;
+    gossip_member.id = nullptr;
     clear_table();
     open_mirror(ETCD, "", -1);
     open_mirror(KUBERNETES, "", -1);
@@ -81,7 +81,7 @@ static int teardown(void **state)
     (void)state;
     for (int i = ETCD; i < SOURCES_COUNT; i++) {
         rf_mirror_free(mirrors[i]);
-        mirrors[i] = NULL;
+        mirrors[i] = nullptr;
     }
     clear_table();
     rf_member_table_free(reconciler->table);
@@ -111,14 +111,14 @@ static void gossip(enum rf_source_event_kind kind, unsigned mask)
     const struct rf_member *records[MEMBERS_COUNT];
     const struct rf_source_event event = {
         .kind = kind, .members = records, .count = fill(members, mask)};
-    if (gossip_member.id != NULL) {
+    if (gossip_member.id != nullptr) {
         members[0] = gossip_member;
     }
     gossiping = kind == RF_SOURCE_REMOVE ? gossiping & ~mask : gossiping | mask;
     bool has_records = true;
     for (size_t i = 0; i < event.count; i++) {
         records[i] = rf_record_new(&members[i]);
-        has_records &= records[i] != NULL;
+        has_records &= records[i] != nullptr;
     }
     is_incomplete[GOSSIP] |= !has_records || !rf_reconciler_apply(reconciler, GOSSIP, &event);
     for (size_t i = 0; i < event.count; i++) {
@@ -157,8 +157,8 @@ static const struct rf_group *commit(void)
     (void)rf_member_table_set_freshness(reconciler->table, freshness);
     struct rf_catalog *next;
     assert_true(rf_reconciler_prepare_commit(reconciler));
-    assert_int_equal(rf_member_table_commit(reconciler->table, &next, NULL), 0);
-    if (next != NULL) {
+    assert_int_equal(rf_member_table_commit(reconciler->table, &next, nullptr), 0);
+    if (next != nullptr) {
         rf_catalog_free(catalog);
         catalog = next;
     }
@@ -207,7 +207,7 @@ static const struct rf_group *publish(void)
 static void assert_group(const struct rf_group *group, enum rf_member_source source, unsigned mask,
                          uint64_t token)
 {
-    assert_int_equal(group != NULL ? group->members_count : 0, __builtin_popcount(mask));
+    assert_int_equal(group != nullptr ? group->members_count : 0, __builtin_popcount(mask));
     for (int i = 0; i < MEMBERS_COUNT; i++) {
         if ((mask >> i & 1) != 0) {
             assert_int_equal(rf_group_member(group, rf_slice_text(ids[i]))->source, source);
@@ -219,7 +219,7 @@ static void assert_group(const struct rf_group *group, enum rf_member_source sou
 
 static uint64_t count_displaced(enum rf_member_source owner)
 {
-    struct rf_external_status status = {0};
+    struct rf_external_status status = {};
     rf_claims_describe(&reconciler->claims, owner, &status);
     return status.displaced_count;
 }
@@ -228,8 +228,8 @@ static void a_group_has_the_members_of_its_best_source_after_any_history(void **
 {
     (void)state;
     unsigned seed = 1;
-    bool claims[SOURCES_COUNT] = {0};
-    unsigned masks[SOURCES_COUNT] = {0};
+    bool claims[SOURCES_COUNT] = {};
+    unsigned masks[SOURCES_COUNT] = {};
     uint64_t token = 0;
     for (int step = 0; step < 20000; step++) {
         const int source = rand_r(&seed) % SOURCES_COUNT;
@@ -260,9 +260,9 @@ static void a_group_has_the_members_of_its_best_source_after_any_history(void **
         assert_int_equal(count_displaced(RF_MEMBER_ETCD) + count_displaced(RF_MEMBER_KUBERNETES) +
                              count_displaced(RF_MEMBER_ETCD_IMPORT),
                          displaced_count);
-        assert_int_equal(rf_claims_admit(&reconciler->claims, "web", RF_MEMBER_LEASE, NULL),
+        assert_int_equal(rf_claims_admit(&reconciler->claims, "web", RF_MEMBER_LEASE, nullptr),
                          best == GOSSIP ? 0 : -EEXIST);
-        assert_int_equal(rf_claims_admit(&reconciler->claims, "web", RF_MEMBER_ETCD, NULL),
+        assert_int_equal(rf_claims_admit(&reconciler->claims, "web", RF_MEMBER_ETCD, nullptr),
                          best == KUBERNETES ? -EEXIST : 0);
     }
 }
@@ -306,7 +306,7 @@ static void check_any_history(bool is_duplicate, bool is_exclusive)
     static const int ranks[CONDITIONS_COUNT] = {0, 1, 1, 1, 2, 3};
     enum condition conditions[SOURCES_COUNT] = {GONE};
     imported_addr = is_duplicate ? "10.0.0.1:80" : "10.0.0.2:80";
-    gossip_meta = is_exclusive ? RF_HANDOVER_KEY "=" RF_HANDOVER_EMPTY "\n" : NULL;
+    gossip_meta = is_exclusive ? RF_HANDOVER_KEY "=" RF_HANDOVER_EMPTY "\n" : nullptr;
     unsigned seed = 1;
     for (int step = 0; step < 20000; step++) {
         const int source = rand_r(&seed) % SOURCES_COUNT;
@@ -335,7 +335,7 @@ static void check_any_history(bool is_duplicate, bool is_exclusive)
             const int only = listed != 0 ? __builtin_ctz(listed) : GOSSIP;
             assert_group(group, only == GOSSIP ? RF_MEMBER_GOSSIP : RF_MEMBER_ETCD + only - ETCD,
                          listed, 0);
-            assert_true(group == NULL || !group->has_imports);
+            assert_true(group == nullptr || !group->has_imports);
         }
         assert_int_equal(reconciler->claims.displaced.table.count,
                          __builtin_popcount(present & ~listed));
@@ -364,9 +364,9 @@ static void a_shared_group_is_complete_after_a_failed_allocation(void **state)
 {
     (void)state;
     imported_addr = "10.0.0.2:80";
-    gossip_meta = NULL;
+    gossip_meta = nullptr;
     for (size_t count = 1; count < 40; count++) {
-        gossip_member.id = NULL;
+        gossip_member.id = nullptr;
         gossip(RF_SOURCE_UPSERT, 1);
         assert_true(put(IMPORT, true, 6, 0) > 0);
         assert_group(publish(), RF_MEMBER_GOSSIP, 1, 0);
@@ -416,7 +416,7 @@ static void a_token_never_comes_with_part_of_its_members(void **state)
         take_events();
         failing_alloc_in = 0;
         const struct rf_group *group = commit();
-        if (group != NULL && group->fencing_token != 0) {
+        if (group != nullptr && group->fencing_token != 0) {
             assert_group(group, RF_MEMBER_ETCD, 7, 5);
         }
         assert_group(publish(), RF_MEMBER_ETCD, 7, 5);
@@ -462,7 +462,7 @@ static void a_token_never_comes_with_part_of_a_difference(void **state)
         failing_alloc_in = 0;
         losses_count += is_incomplete[ETCD];
         const struct rf_group *group = commit();
-        if (group != NULL && group->fencing_token != 0) {
+        if (group != nullptr && group->fencing_token != 0) {
             assert_group(group, RF_MEMBER_ETCD, group->fencing_token % MASKS_COUNT,
                          group->fencing_token);
         }
@@ -591,7 +591,7 @@ static void a_ring_over_the_budget_is_not_served_in_part(void **state)
     (void)state;
     rf_member_table_free(reconciler->table); /* the budget does not limit v2 */
     assert_int_equal(
-        rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32), &reconciler->table, NULL), 0);
+        rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32), &reconciler->table, nullptr), 0);
     rf_member_table_cache_rings(reconciler->table,
                                 &(struct rf_ring_cache_config){.size_max = 30000, .wake_fd = -1});
     assert_true(put(ETCD, true, 15, 5) > 0);
@@ -692,7 +692,7 @@ static void a_truncated_file_restores_no_part_of_a_group(void **state)
         (void)close(fd);
         restart("");
         const struct rf_group *group = publish();
-        assert_group(group, RF_MEMBER_ETCD, group != NULL || cut == size ? 15 : 0, 5);
+        assert_group(group, RF_MEMBER_ETCD, group != nullptr || cut == size ? 15 : 0, 5);
         open_mirror(ETCD, "", -1);
     }
 }
@@ -713,7 +713,7 @@ static void await_save(const char *name)
     struct rf_source *source = rf_mirror_source(mirrors[ETCD]);
     source->tick(source);
     char bytes[4096];
-    for (ssize_t size = 0; size <= 0 || memmem(bytes, (size_t)size, name, strlen(name)) == NULL;
+    for (ssize_t size = 0; size <= 0 || memmem(bytes, (size_t)size, name, strlen(name)) == nullptr;
          size = read_file(bytes, sizeof(bytes))) {
         rf_clock_sleep(RF_MS);
     }
@@ -739,7 +739,7 @@ static void a_crash_leaves_whole_differences_in_the_file(void **state)
         (void)close(fd);
         restart("");
         const struct rf_group *group = publish();
-        const uint64_t token = group != NULL ? group->fencing_token : 0;
+        const uint64_t token = group != nullptr ? group->fencing_token : 0;
         assert_uint_in_range(token, cut == size ? highest : highest - (highest > 0), highest);
         assert_group(group, RF_MEMBER_ETCD, masks[token], token);
         highest = token;
@@ -783,5 +783,5 @@ int main(void)
         TEST(a_crash_leaves_whole_differences_in_the_file),
         TEST(a_malformed_object_counts_once),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -71,8 +71,8 @@ static void open_and_close(int dir_fd, struct subject *subject)
         .load = load,
         .encode = encode,
         .context = subject};
-    struct rf_log_file *file = NULL;
-    assert_int_equal(rf_log_file_open(&config, &file, NULL), 0);
+    struct rf_log_file *file = nullptr;
+    assert_int_equal(rf_log_file_open(&config, &file, nullptr), 0);
     rf_log_file_wake(file);
     rf_log_file_close(file);
 }
@@ -117,7 +117,7 @@ static void a_flipped_bit_is_damage_and_a_torn_end_is_not(void **state)
     assert_non_null(mkdtemp(path));
     const int dir_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     open_and_close(dir_fd, &(struct subject){.id_size = 1});
-    uint8_t bytes[2 * SIZE] = {0};
+    uint8_t bytes[2 * SIZE] = {};
     const int fd = openat(dir_fd, "test.log", O_RDONLY | O_CLOEXEC);
     assert_int_equal(read(fd, bytes, sizeof(bytes)), SIZE);
     assert_int_equal(close(fd), 0);
@@ -162,8 +162,8 @@ static void a_small_file_that_has_failed_is_retried_soon(void **state)
         .encode = post_attempt,
         .on_written = note_written,
         .context = &subject};
-    struct rf_log_file *file = NULL;
-    assert_int_equal(rf_log_file_open(&config, &file, NULL), 0);
+    struct rf_log_file *file = nullptr;
+    assert_int_equal(rf_log_file_open(&config, &file, nullptr), 0);
     rf_log_file_wake(file);
     /* At the pace of an idle file, five attempts would take 40 s. */
     const uint64_t deadline_ns = rf_clock_ns() + 30 * RF_S;
@@ -219,12 +219,11 @@ static void open_large(void)
     large.history = rf_history_new();
     large.count = 0;
     assert_int_equal(rf_history_file_open(large.dir_fd, large.history, &log, &large.subject.failing,
-                                          &large.file, NULL),
+                                          &large.file, nullptr),
                      0);
     rf_log_file_wake(large.file);
     struct rf_history_span span;
-    assert_true(
-        rf_history_follow(large.history, &(uint64_t){0}, count_change, &large.count, &span));
+    assert_true(rf_history_follow(large.history, &(uint64_t){}, count_change, &large.count, &span));
     assert_int_equal(faccessat(large.dir_fd, "history.log.kept.1", F_OK, 0), -1);
 }
 
@@ -236,7 +235,7 @@ static void close_large(void)
 
 static struct stat status_of(const char *name)
 {
-    struct stat status = {0};
+    struct stat status = {};
     (void)fstatat(large.dir_fd, name, &status, 0); /* it stays zeroed if there is no such file */
     return status;
 }
@@ -317,12 +316,13 @@ static bool is_file_thread(void)
 
 void *__wrap_calloc(size_t count, size_t size)
 {
-    return failing_allocator == CALLOC && is_file_thread() ? NULL : __real_calloc(count, size);
+    return failing_allocator == CALLOC && is_file_thread() ? nullptr : __real_calloc(count, size);
 }
 
 void *__wrap_realloc(void *pointer, size_t size)
 {
-    return failing_allocator == REALLOC && is_file_thread() ? NULL : __real_realloc(pointer, size);
+    return failing_allocator == REALLOC && is_file_thread() ? nullptr
+                                                            : __real_realloc(pointer, size);
 }
 
 static void a_lack_of_memory_is_reported_and_leaves_the_previous_file(void **state)
@@ -415,5 +415,5 @@ int main(void)
         LARGE_TEST(a_stalled_write_blocks_neither_the_history_nor_its_end),
         LARGE_TEST(the_waits_for_the_parts_of_a_write_add_up),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -21,7 +21,7 @@ static int set_up(void **state)
 {
     (void)state;
     handshakes = (struct rf_handshakes){.slots_count = SLOTS_COUNT};
-    a = b = (struct rf_prefix){0};
+    a = b = (struct rf_prefix){};
     clients_count = 0;
     return 0;
 }
@@ -39,8 +39,8 @@ static void assert_next(uint64_t now_ms, int next, int dropped)
 {
     struct rf_handshake *ended;
     assert_ptr_equal(rf_handshakes_next(&handshakes, now_ms * RF_MS, &ended),
-                     next < 0 ? NULL : &clients[next]);
-    assert_ptr_equal(ended, dropped < 0 ? NULL : &clients[dropped]);
+                     next < 0 ? nullptr : &clients[next]);
+    assert_ptr_equal(ended, dropped < 0 ? nullptr : &clients[dropped]);
 }
 
 static void prefixes_take_turns(void **state)
@@ -113,5 +113,5 @@ int main(void)
         cmocka_unit_test_setup(the_prefix_with_most_slots_loses_its_oldest, set_up),
         cmocka_unit_test_setup(a_slot_restarts_the_deadline, set_up),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -25,8 +25,8 @@ static void the_largest_prefix_is_known_whatever_opens_and_closes(void **state)
     (void)state;
     struct rf_prefixes prefixes = {.seed = 1};
     struct rf_list_link links[CONNECTIONS_COUNT];
-    bool is_open[CONNECTIONS_COUNT] = {0};
-    uint32_t counts[PREFIXES_COUNT] = {0};
+    bool is_open[CONNECTIONS_COUNT] = {};
+    uint32_t counts[PREFIXES_COUNT] = {};
     unsigned seed = 1;
     for (unsigned step = 0; step < 5000 || prefixes.table.count > 0; step++) {
         const unsigned at = (unsigned)rand_r(&seed) % CONNECTIONS_COUNT;
@@ -51,10 +51,10 @@ static void the_largest_prefix_is_known_whatever_opens_and_closes(void **state)
         assert_int_equal(rf_prefixes_largest_load(&prefixes, RF_CLIENT_TRUSTED).count, most);
         const struct rf_prefix_share *largest = rf_prefixes_largest(&prefixes, RF_CLIENT_TRUSTED);
         const struct rf_address first =
-            address_of(largest != NULL ? (unsigned)(largest->connections.first - links) : 0);
-        assert_int_equal(largest != NULL ? rf_prefixes_load(&prefixes, &first, RF_CLIENT_TRUSTED).id
-                                         : 0,
-                         rf_prefixes_largest_load(&prefixes, RF_CLIENT_TRUSTED).id);
+            address_of(largest != nullptr ? (unsigned)(largest->connections.first - links) : 0);
+        assert_int_equal(
+            largest != nullptr ? rf_prefixes_load(&prefixes, &first, RF_CLIENT_TRUSTED).id : 0,
+            rf_prefixes_largest_load(&prefixes, RF_CLIENT_TRUSTED).id);
     }
     rf_prefixes_fini(&prefixes);
 }
@@ -83,5 +83,5 @@ int main(void)
         cmocka_unit_test(the_largest_prefix_is_known_whatever_opens_and_closes),
         cmocka_unit_test(the_oldest_of_equal_prefixes_counts_as_the_largest),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

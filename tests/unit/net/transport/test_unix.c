@@ -30,7 +30,7 @@ static char socket_path[64];
 static struct rf_unix_listener start(void)
 {
     struct rf_unix_listener listener;
-    assert_int_equal(rf_unix_listener_open(socket_path, &listener, NULL), 0);
+    assert_int_equal(rf_unix_listener_open(socket_path, &listener, nullptr), 0);
     return listener;
 }
 
@@ -41,7 +41,7 @@ static void assert_serves(const struct rf_unix_listener *listener)
     snprintf(address.sun_path, sizeof(address.sun_path), "%s", socket_path);
     const int client = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     assert_int_equal(connect(client, (struct sockaddr *)&address, sizeof(address)), 0);
-    const int accepted = accept(listener->fd, NULL, NULL);
+    const int accepted = accept(listener->fd, nullptr, nullptr);
     assert_int_equal(rf_unix_peer(accepted).pid, getpid());
     assert_int_equal(rf_unix_peer(accepted).uid, getuid());
     close(accepted);
@@ -68,7 +68,7 @@ static void socket_that_is_served_is_refused(void **state)
     (void)state;
     struct rf_unix_listener first = start();
     struct rf_unix_listener second;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     assert_int_equal(rf_unix_listener_open(socket_path, &second, &err), -EADDRINUSE);
     assert_non_null(strstr(err.text, "another process serves it"));
     assert_serves(&first);
@@ -84,7 +84,7 @@ static void socket_of_another_program_is_left_alone(void **state)
     assert_int_equal(bind(fd, (struct sockaddr *)&address, sizeof(address)), 0);
     assert_int_equal(listen(fd, 1), 0);
     struct rf_unix_listener second;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     assert_int_equal(rf_unix_listener_open(socket_path, &second, &err), -EADDRINUSE);
     close(fd);
     assert_int_equal(unlink(socket_path), 0);
@@ -99,7 +99,7 @@ static void socket_of_a_killed_process_is_replaced(void **state)
     if (child == 0) {
         (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* also if the test ends early */
         struct rf_unix_listener killed;
-        char byte = rf_unix_listener_open(socket_path, &killed, NULL) == 0 ? 'y' : 'n';
+        char byte = rf_unix_listener_open(socket_path, &killed, nullptr) == 0 ? 'y' : 'n';
         (void)!write(ready[1], &byte, 1);
         pause();
         _exit(1);
@@ -108,7 +108,7 @@ static void socket_of_a_killed_process_is_replaced(void **state)
     assert_int_equal(read(ready[0], &byte, 1), 1);
     assert_int_equal(byte, 'y');
     assert_int_equal(kill(child, SIGKILL), 0);
-    assert_int_equal(waitpid(child, NULL, 0), child);
+    assert_int_equal(waitpid(child, nullptr, 0), child);
     close(ready[0]);
     close(ready[1]);
     assert_int_equal(access(socket_path, F_OK), 0);
@@ -124,7 +124,7 @@ static void socket_never_replaces_what_is_no_socket(void **state)
     assert_non_null(file);
     fclose(file);
     struct rf_unix_listener listener;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     assert_int_equal(rf_unix_listener_open(socket_path, &listener, &err), -EEXIST);
     assert_non_null(strstr(err.text, "not a socket"));
     assert_int_equal(unlink(socket_path), 0);
@@ -149,7 +149,7 @@ static void socket_names_the_limit_of_a_path(void **state)
     memset(path, 'a', sizeof(path) - 1);
     path[sizeof(path) - 1] = '\0';
     struct rf_unix_listener listener;
-    struct rf_error err = {0};
+    struct rf_error err = {};
     assert_int_equal(rf_unix_listener_open(path, &listener, &err), -ENAMETOOLONG);
     assert_non_null(strstr(err.text, "path of 108 bytes, allowed are 107"));
     assert_int_equal(rf_unix_listener_open("", &listener, &err), -EINVAL);
@@ -161,10 +161,10 @@ static void socket_names_the_limit_of_a_path(void **state)
 static void *open_one(void *context)
 {
     struct rf_unix_listener *listener = context;
-    if (rf_unix_listener_open(socket_path, listener, NULL) < 0) {
+    if (rf_unix_listener_open(socket_path, listener, nullptr) < 0) {
         listener->fd = -1;
     }
-    return NULL;
+    return nullptr;
 }
 
 static void socket_goes_to_one_of_many_that_start_at_once(void **state)
@@ -180,11 +180,11 @@ static void socket_goes_to_one_of_many_that_start_at_once(void **state)
         struct rf_unix_listener sockets[THREADS];
         pthread_t threads[THREADS];
         for (int i = 0; i < THREADS; i++) {
-            assert_int_equal(pthread_create(&threads[i], NULL, open_one, &sockets[i]), 0);
+            assert_int_equal(pthread_create(&threads[i], nullptr, open_one, &sockets[i]), 0);
         }
         int winners = 0;
         for (int i = 0; i < THREADS; i++) {
-            assert_int_equal(pthread_join(threads[i], NULL), 0);
+            assert_int_equal(pthread_join(threads[i], nullptr), 0);
             winners += sockets[i].fd >= 0;
         }
         assert_int_equal(winners, 1);
@@ -200,7 +200,7 @@ static void socket_goes_to_one_of_many_that_start_at_once(void **state)
 static int set_up(void **state)
 {
     (void)state;
-    if (mkdtemp(directory) == NULL) {
+    if (mkdtemp(directory) == nullptr) {
         return -1;
     }
     snprintf(socket_path, sizeof(socket_path), "%s/admin.sock", directory);

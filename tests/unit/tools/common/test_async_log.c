@@ -36,7 +36,7 @@ static struct pipe_of_lines open_pipe(void)
     struct pipe_of_lines opened;
     assert_int_equal(pipe(fds), 0);
     assert_int_equal(fcntl(fds[1], F_SETPIPE_SZ, PIPE_SIZE), PIPE_SIZE);
-    assert_int_equal(rf_async_log_start(fds[1], &opened.lines, NULL), 0);
+    assert_int_equal(rf_async_log_start(fds[1], &opened.lines, nullptr), 0);
     opened.reader = fdopen(fds[0], "r");
     assert_non_null(opened.reader);
     return opened;
@@ -93,7 +93,7 @@ static void lines_that_nobody_reads_are_dropped_counted_and_reported(void **stat
         }
         const char *report = strstr(line, "Z warn log_lines_dropped count=");
         assert_non_null(report);
-        next += (unsigned)strtoul(strchr(report, '=') + 1, NULL, 10);
+        next += (unsigned)strtoul(strchr(report, '=') + 1, nullptr, 10);
     }
     assert_uint_in_range(read_count, 1000, LINES_COUNT - 1000);
 
@@ -116,7 +116,7 @@ static void lines_before_a_crash_come_out(void **state)
     assert_true(child >= 0);
     if (child == 0) {
         struct rf_async_log *lines;
-        if (rf_async_log_start(fds[1], &lines, NULL) == 0) {
+        if (rf_async_log_start(fds[1], &lines, nullptr) == 0) {
             rf_async_log_flush_at_crash(lines);
             put_numbers(lines, 0, BEFORE_CRASH);
             abort();
@@ -143,5 +143,5 @@ int main(void)
         cmocka_unit_test(lines_that_nobody_reads_are_dropped_counted_and_reported),
         cmocka_unit_test(lines_before_a_crash_come_out),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -71,5 +71,5 @@ int main(void)
         cmocka_unit_test(nothing_is_above_the_root),
         cmocka_unit_test(a_path_that_does_not_fit_is_cut),
     };
-    return cmocka_run_group_tests(tests, find_program, NULL);
+    return cmocka_run_group_tests(tests, find_program, nullptr);
 }

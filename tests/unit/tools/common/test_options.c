@@ -12,7 +12,7 @@
 
 enum { SCOPE_MATCH = 1, SCOPE_REGISTER = 2, ARGUMENTS_MAX = 16 };
 
-static const char *const engines[] = {"auto", "uring", "epoll", NULL};
+static const char *const engines[] = {"auto", "uring", "epoll", nullptr};
 static bool verbose;
 static const char *server, *group, *engine, *registries, *own_address;
 static uint64_t replicas, drain_ms;
@@ -21,7 +21,7 @@ static bool has_workers;
 static struct rf_option_list removed;
 
 static const struct rf_option table[] = {
-    {"v", NULL, "say more", RF_OPTION_FLAG, .flag = &verbose, .default_value = "false"},
+    {"v", nullptr, "say more", RF_OPTION_FLAG, .flag = &verbose, .default_value = "false"},
     {"s", "HOST:PORT", "server", RF_OPTION_HOST_PORT, .text = &server, .port_default = 9800,
      .default_value = "127.0.0.1:9800"},
     {"group", "NAME", "group", RF_OPTION_TEXT, .text = &group, .scope = SCOPE_REGISTER},
@@ -51,14 +51,14 @@ static int parse(const char *line)
     int argc = 0;
     arguments[argc++] = (char *)"program";
     (void)snprintf(words, sizeof(words), "%s", line);
-    for (char *word = strtok(words, " "); word != NULL; word = strtok(NULL, " ")) {
+    for (char *word = strtok(words, " "); word != nullptr; word = strtok(nullptr, " ")) {
         assert_true(argc < ARGUMENTS_MAX);
         arguments[argc++] = word;
     }
-    group = engine = registries = NULL;
+    group = engine = registries = nullptr;
     removed.count = 0;
     rf_options_given_fini(&given);
-    err = (struct rf_error){0};
+    err = (struct rf_error){};
     return rf_options_parse(&options, argc, arguments, &given, &err);
 }
 
@@ -80,7 +80,7 @@ static void options_may_have_one_dash_or_two_and_stand_anywhere(void **state)
     assert_string_equal(group, "a");
     assert_true(verbose);
     for (size_t i = 0; i < options.count; i++) {
-        assert_int_equal(rf_options_given_text(&given, i) != NULL, i < 3);
+        assert_int_equal(rf_options_given_text(&given, i) != nullptr, i < 3);
     }
     assert_int_equal(parse("--s=h2:2 --group b match -v=false"), 1);
     assert_string_equal(server, "h2:2");
@@ -252,7 +252,7 @@ static void options_help_names_values_and_defaults_within_80_columns(void **stat
          "A sentence that is longer than the eighty columns which a line of help may have at most.",
          RF_OPTION_HOST_PORT, .text = &server, .default_value = "h:1"},
     };
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     FILE *stream = open_memstream(&text, &size);
     assert_non_null(stream);
@@ -314,5 +314,5 @@ int main(void)
         cmocka_unit_test(options_know_the_commands_they_are_for),
         cmocka_unit_test(options_help_names_values_and_defaults_within_80_columns),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -20,14 +20,14 @@ struct lines {
 static void count(void *context, enum rf_log_level level, const char *line)
 {
     struct lines *lines = context;
-    const bool is_soon = strstr(line, "certificate_expires ") != NULL;
+    const bool is_soon = strstr(line, "certificate_expires ") != nullptr;
     assert_int_equal(level, is_soon ? RF_LOG_WARN : RF_LOG_ERROR);
     lines->early_count +=
-        strstr(line, "certificate_not_yet_valid not_before=2027-01-15T08") != NULL;
+        strstr(line, "certificate_not_yet_valid not_before=2027-01-15T08") != nullptr;
     if (is_soon && lines->soon_count++ == 0) {
         lines->first_soon_s = lines->now_s;
     }
-    if (strstr(line, "certificate_expired ") != NULL && lines->expired_count++ == 0) {
+    if (strstr(line, "certificate_expired ") != nullptr && lines->expired_count++ == 0) {
         lines->first_expired_s = lines->now_s;
     }
 }
@@ -35,10 +35,10 @@ static void count(void *context, enum rf_log_level level, const char *line)
 /* From two hours before the validity until two hours after it, minute by minute. */
 static struct lines live_through(int64_t validity_s)
 {
-    struct lines lines = {0};
+    struct lines lines = {};
     const struct rf_log log = {.level_max = RF_LOG_DEBUG, .write = count, .context = &lines};
     const struct rf_tls_validity validity = rf_tls_validity_of(BEGIN_S, BEGIN_S + validity_s);
-    struct rf_certificate_warnings warnings = {0};
+    struct rf_certificate_warnings warnings = {};
     for (lines.now_s = BEGIN_S - 2 * HOUR_S; lines.now_s < validity.end_s + 2 * HOUR_S;
          lines.now_s += 60) {
         rf_certificate_warn(&warnings, validity, lines.now_s, &log);
@@ -71,5 +71,5 @@ int main(void)
         cmocka_unit_test(a_long_validity_is_announced_daily_for_30_days),
         cmocka_unit_test(a_short_one_only_in_its_last_fifth),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -19,12 +19,12 @@ static int parse(struct rf_registry_config *config, struct rf_error *err, ...)
     va_list args;
     argv[argc++] = (char *)"registry";
     va_start(args, err);
-    for (char *arg = va_arg(args, char *); arg != NULL; arg = va_arg(args, char *)) {
+    for (char *arg = va_arg(args, char *); arg != nullptr; arg = va_arg(args, char *)) {
         assert_true(argc <= ARGS_MAX);
         argv[argc++] = arg;
     }
     va_end(args);
-    argv[argc] = NULL;
+    argv[argc] = nullptr;
     err->text[0] = '\0';
     return rf_registry_config_init(config, argc, argv, err);
 }
@@ -34,7 +34,7 @@ static void config_has_defaults(void **state)
     (void)state;
     struct rf_registry_config config;
     struct rf_error err;
-    assert_int_equal(parse(&config, &err, NULL), 0);
+    assert_int_equal(parse(&config, &err, nullptr), 0);
     assert_string_equal(config.gossip.bind, "127.0.0.1:7370");
     assert_string_equal(config.server.addr, "127.0.0.1:9800");
     assert_null(config.gossip.advertise);
@@ -68,7 +68,7 @@ static void config_takes_one_or_two_dashes_and_both_forms_of_value(void **state)
     struct rf_error err;
     assert_int_equal(parse(&config, &err, "-id", "r1", "--bind=127.0.0.1:7001", "-addr=:9001",
                            "--advertise", "10.1.2.3:9001", "-bind-advertise=10.1.2.3:7001",
-                           "--registries", "10.0.0.1:7370,r2:7000", NULL),
+                           "--registries", "10.0.0.1:7370,r2:7000", nullptr),
                      0);
     assert_string_equal(config.gossip.name, "r1");
     assert_string_equal(config.gossip.bind, "127.0.0.1:7001");
@@ -81,7 +81,7 @@ static void config_takes_one_or_two_dashes_and_both_forms_of_value(void **state)
     rf_registry_config_fini(&config);
 
     assert_int_equal(parse(&config, &err, "-io", "epoll", "-workers=3", "-placement", "crc32",
-                           "-log-level=debug", NULL),
+                           "-log-level=debug", nullptr),
                      0);
     assert_int_equal(config.server.io, RF_IO_EPOLL);
     assert_int_equal(config.server.workers, 3);
@@ -95,27 +95,27 @@ static void config_takes_empty_addresses_as_not_given(void **state)
     (void)state;
     struct rf_registry_config config;
     struct rf_error err;
-    assert_int_equal(
-        parse(&config, &err, "-bind=", "-registries=", "-advertise", "", "-bind-advertise=", NULL),
-        0);
+    assert_int_equal(parse(&config, &err, "-bind=", "-registries=", "-advertise", "",
+                           "-bind-advertise=", nullptr),
+                     0);
     assert_string_equal(config.gossip.bind, "127.0.0.1:7370");
     assert_null(config.gossip.advertise);
     assert_null(config.advertise);
     assert_int_equal(config.gossip.seeds_count, 0);
     rf_registry_config_fini(&config);
 
-    assert_int_equal(parse(&config, &err, "-registries=,", NULL), 0);
+    assert_int_equal(parse(&config, &err, "-registries=,", nullptr), 0);
     assert_int_equal(config.gossip.seeds_count, 0);
     rf_registry_config_fini(&config);
 
-    assert_int_equal(parse(&config, &err, "-registries=,a:1,,b:2,", NULL), 0);
+    assert_int_equal(parse(&config, &err, "-registries=,a:1,,b:2,", nullptr), 0);
     assert_int_equal(config.gossip.seeds_count, 2);
     assert_string_equal(config.gossip.seeds[0], "a:1");
     assert_string_equal(config.gossip.seeds[1], "b:2");
     rf_registry_config_fini(&config);
 
-    assert_int_equal(parse(&config, &err, "-addr=", NULL), -EINVAL);
-    assert_int_equal(parse(&config, &err, "-registries=", "a:1", NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-addr=", nullptr), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-registries=", "a:1", nullptr), -EINVAL);
 }
 
 static void config_takes_any_printable_id(void **state)
@@ -125,7 +125,7 @@ static void config_takes_any_printable_id(void **state)
     for (size_t i = 0; i < sizeof(ids) / sizeof(ids[0]); i++) {
         struct rf_registry_config config;
         struct rf_error err;
-        assert_int_equal(parse(&config, &err, "-id", ids[i], NULL), 0);
+        assert_int_equal(parse(&config, &err, "-id", ids[i], nullptr), 0);
         assert_string_equal(config.gossip.name, ids[i]);
         rf_registry_config_fini(&config);
     }
@@ -137,7 +137,7 @@ static void config_limits_of_the_server_are_options(void **state)
     struct rf_registry_config config;
     struct rf_error err;
     assert_int_equal(parse(&config, &err, "-busy-poll", "50us", "-max-connections", "7",
-                           "-max-buffer-memory", "16MiB", "-stall-timeout=2ms", NULL),
+                           "-max-buffer-memory", "16MiB", "-stall-timeout=2ms", nullptr),
                      0);
     assert_int_equal(config.server.busy_poll_us, 50);
     assert_int_equal(config.server.connections_max, 7);
@@ -145,12 +145,12 @@ static void config_limits_of_the_server_are_options(void **state)
     assert_int_equal(config.server.stall_timeout_ms, 2);
     rf_registry_config_fini(&config);
 
-    assert_int_equal(parse(&config, &err, "-busy-poll", "often", NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-busy-poll", "often", nullptr), -EINVAL);
     assert_non_null(strstr(err.text, "-busy-poll"));
     assert_non_null(strstr(err.text, "often"));
-    assert_int_equal(parse(&config, &err, "-max-connections", "0", NULL), -EINVAL);
-    assert_int_equal(parse(&config, &err, "-stall-timeout", "0", NULL), -EINVAL);
-    assert_int_equal(parse(&config, &err, "-stall-timeout", "86400001ms", NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-max-connections", "0", nullptr), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-stall-timeout", "0", nullptr), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-stall-timeout", "86400001ms", nullptr), -EINVAL);
     assert_non_null(strstr(err.text, "1ms..24h"));
 }
 
@@ -159,28 +159,28 @@ static void config_errors_name_the_option_and_what_is_allowed(void **state)
     (void)state;
     struct rf_registry_config config;
     struct rf_error err;
-    assert_int_equal(parse(&config, &err, "-bogus", NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-bogus", nullptr), -EINVAL);
     assert_non_null(strstr(err.text, "bogus"));
-    assert_int_equal(parse(&config, &err, "-io", "kqueue", NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-io", "kqueue", nullptr), -EINVAL);
     assert_non_null(strstr(err.text, "kqueue"));
     assert_non_null(strstr(err.text, "epoll"));
-    assert_int_equal(parse(&config, &err, "-workers", "257", NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-workers", "257", nullptr), -EINVAL);
     assert_non_null(strstr(err.text, "256"));
-    assert_int_equal(parse(&config, &err, "-workers", "-1", NULL), -EINVAL);
-    assert_int_equal(parse(&config, &err, "-bind", "1.2.3.4:99999", NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-workers", "-1", nullptr), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-bind", "1.2.3.4:99999", nullptr), -EINVAL);
     assert_non_null(strstr(err.text, "99999"));
-    assert_int_equal(parse(&config, &err, "-addr", NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-addr", nullptr), -EINVAL);
     assert_non_null(strstr(err.text, "addr"));
-    assert_int_equal(parse(&config, &err, "serve", NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "serve", nullptr), -EINVAL);
     assert_non_null(strstr(err.text, "serve"));
-    assert_int_equal(parse(&config, &err, "-registries", "a:1,,b:0", NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-registries", "a:1,,b:0", nullptr), -EINVAL);
 
     char name[RF_GOSSIP_OWN_NAME_SIZE_MAX + 2];
     memset(name, 'a', sizeof(name) - 1);
     name[sizeof(name) - 1] = '\0';
-    assert_int_equal(parse(&config, &err, "-id", name, NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-id", name, nullptr), -EINVAL);
     assert_non_null(strstr(err.text, "129"));
-    assert_int_equal(parse(&config, &err, "-id", "a\xff", NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-id", "a\xff", nullptr), -EINVAL);
     assert_non_null(strstr(err.text, "-id: node name 'a\\xff': only printable"));
 }
 
@@ -204,8 +204,9 @@ static void config_refuses_one_port_for_gossip_and_clients(void **state)
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct rf_registry_config config;
         struct rf_error err;
-        assert_int_equal(parse(&config, &err, "-bind", cases[i].bind, "-addr", cases[i].addr, NULL),
-                         cases[i].code);
+        assert_int_equal(
+            parse(&config, &err, "-bind", cases[i].bind, "-addr", cases[i].addr, nullptr),
+            cases[i].code);
         if (cases[i].code == 0) {
             rf_registry_config_fini(&config);
         } else {
@@ -223,11 +224,11 @@ static void config_refuses_more_registries_than_the_limit(void **state)
     for (int i = 1; i < RF_GOSSIP_SEEDS_MAX; i++) {
         strcat(list, ",a:1");
     }
-    assert_int_equal(parse(&config, &err, "-registries", list, NULL), 0);
+    assert_int_equal(parse(&config, &err, "-registries", list, nullptr), 0);
     assert_int_equal(config.gossip.seeds_count, RF_GOSSIP_SEEDS_MAX);
     rf_registry_config_fini(&config);
     strcat(list, ",a:1");
-    assert_int_equal(parse(&config, &err, "-registries", list, NULL), RF_ELIMIT);
+    assert_int_equal(parse(&config, &err, "-registries", list, nullptr), RF_ELIMIT);
 }
 
 static void config_help_and_version_need_nothing_else(void **state)
@@ -235,16 +236,16 @@ static void config_help_and_version_need_nothing_else(void **state)
     (void)state;
     struct rf_registry_config config;
     struct rf_error err;
-    assert_int_equal(parse(&config, &err, "--help", NULL), 0);
+    assert_int_equal(parse(&config, &err, "--help", nullptr), 0);
     assert_true(config.help);
-    assert_int_equal(parse(&config, &err, "help", NULL), 0);
+    assert_int_equal(parse(&config, &err, "help", nullptr), 0);
     assert_true(config.help);
-    assert_int_equal(parse(&config, &err, "-h", NULL), 0);
+    assert_int_equal(parse(&config, &err, "-h", nullptr), 0);
     assert_true(config.help);
-    assert_int_equal(parse(&config, &err, "--help-all", NULL), 0);
+    assert_int_equal(parse(&config, &err, "--help-all", nullptr), 0);
     assert_false(config.help);
     assert_true(config.help_all);
-    assert_int_equal(parse(&config, &err, "-version", NULL), 0);
+    assert_int_equal(parse(&config, &err, "-version", nullptr), 0);
     assert_true(config.version);
 }
 
@@ -256,13 +257,13 @@ static void advertised_address_is_made_of_advertise_addr_and_the_bound_port(void
         const char *advertise;
         const char *text;
     } cases[] = {
-        {"127.0.0.1:9801", NULL, "127.0.0.1:9801"},
-        {"127.0.0.1:0", NULL, "127.0.0.1:4321"},
+        {"127.0.0.1:9801", nullptr, "127.0.0.1:9801"},
+        {"127.0.0.1:0", nullptr, "127.0.0.1:4321"},
         {"127.0.0.1:0", "example.org:80", "example.org:80"},
         {":0", "example.org", "example.org:4321"},
-        {"[::1]:9801", NULL, "[::1]:9801"},
-        {":9800", NULL, ":9800"}, /* gossip puts the host's address there */
-        {"[::]:0", NULL, "[::]:4321"},
+        {"[::1]:9801", nullptr, "[::1]:9801"},
+        {":9800", nullptr, ":9800"}, /* gossip puts the host's address there */
+        {"[::]:0", nullptr, "[::]:4321"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         const struct rf_registry_config config = {.server.addr = cases[i].addr,
@@ -288,5 +289,5 @@ int main(void)
         cmocka_unit_test(config_help_and_version_need_nothing_else),
         cmocka_unit_test(advertised_address_is_made_of_advertise_addr_and_the_bound_port),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

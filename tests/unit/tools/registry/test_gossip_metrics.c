@@ -25,7 +25,7 @@ static const struct rf_counter_info *find(const char *name)
             return &view.info[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void every_bounded_queue_and_buffer_shows_its_depth(void **state)
@@ -47,12 +47,12 @@ static void every_bounded_queue_and_buffer_shows_its_depth(void **state)
     rf_gossip_metrics_init(&metrics);
     for (size_t i = 0; i < sizeof(gauges) / sizeof(gauges[0]); i++) {
         const struct rf_counter_info *row = find(gauges[i]);
-        if (row == NULL || strcmp(rf_metric_families[row->family].type, "gauge") != 0) {
+        if (row == nullptr || strcmp(rf_metric_families[row->family].type, "gauge") != 0) {
             fail_msg("%s", gauges[i]);
         }
     }
     const struct rf_counter_info *total = find("swim_unknown_peers_refused");
-    assert_true(total != NULL && strcmp(rf_metric_families[total->family].type, "counter") == 0);
+    assert_true(total != nullptr && strcmp(rf_metric_families[total->family].type, "counter") == 0);
     assert_non_null(find("serf_dropped_limit")); /* not serf_serf_... */
 }
 
@@ -76,5 +76,5 @@ int main(void)
         cmocka_unit_test(every_bounded_queue_and_buffer_shows_its_depth),
         cmocka_unit_test(names_are_there_once_and_all_fit_into_an_info_reply),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -20,9 +20,9 @@ static int compute_mac(struct rf_slice key, struct rf_slice data, uint8_t ret_ma
     }
     rf_fork_block();
     const uint8_t *mac =
-        HMAC(EVP_sha256(), key.data, (int)key.size, data.data, data.size, ret_mac, NULL);
+        HMAC(EVP_sha256(), key.data, (int)key.size, data.data, data.size, ret_mac, nullptr);
     rf_fork_unblock();
-    return mac != NULL ? 0 : -ENOMEM;
+    return mac != nullptr ? 0 : -ENOMEM;
 }
 
 /* Checks the MAC that follows `data`. Errors: RF_EDENIED; -ENOMEM. */
@@ -58,7 +58,7 @@ int rf_collect(struct rf_collector *part, size_t size, struct rf_slice *input)
     if (part->size + added_size > part->capacity) {
         const size_t capacity = MIN(2 * (part->size + added_size), size);
         uint8_t *bytes = realloc(part->bytes, capacity);
-        if (bytes == NULL) {
+        if (bytes == nullptr) {
             return -ENOMEM;
         }
         part->bytes = bytes;
@@ -79,7 +79,7 @@ static int check_frame(struct rf_frame_reader *reader, const char *const secrets
         return check_mac(key, covered);
     }
     int code = RF_EDENIED;
-    for (size_t i = 0; i < 2 && secrets[i] != NULL && code == RF_EDENIED; i++) {
+    for (size_t i = 0; i < 2 && secrets[i] != nullptr && code == RF_EDENIED; i++) {
         code = rf_frame_key(secrets[i], reader->key);
         if (code == 0) {
             code = check_mac(key, covered);

@@ -29,7 +29,7 @@ static const char *check_keys(const struct rf_machine *machine)
     if (rf_set_overlaps(machine->authoritative, machine->unclaimed_keys)) {
         return "an authoritative key is about to be reset";
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *rf_machine_check_invariants(const struct rf_machine *machine)

@@ -55,19 +55,19 @@ static struct rf_handover_peer *next_other_owner(const struct rf_machine *machin
                                                  enum rf_handover_version version, size_t *slot)
 {
     const struct rf_ownership *ring = machine->view.ring;
-    while (ring != NULL && *slot < ring->slots_count) {
+    while (ring != nullptr && *slot < ring->slots_count) {
         const struct rf_listed *member = ring->members[*slot];
         (*slot)++;
-        if (member == NULL) {
+        if (member == nullptr) {
             continue;
         }
         struct rf_handover_peer *peer = rf_machine_find_peer(machine, &member->name);
-        if (peer != NULL && peer->member.version == version && !peer->is_empty_source &&
+        if (peer != nullptr && peer->member.version == version && !peer->is_empty_source &&
             rf_machine_is_elsewhere(machine, peer)) {
             return peer;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct rf_handover_peer *rf_machine_find_other_owner(const struct rf_machine *machine,
@@ -98,7 +98,7 @@ static void ask_for_sample(struct rf_machine *machine, size_t sources_count)
     for (size_t i = 0, slot = 0; i <= index; i++) {
         machine->sample_source = next_other_owner(machine, RF_HANDOVER_V2, &slot);
     }
-    RF_ASSERT(machine->sample_source != NULL);
+    RF_ASSERT(machine->sample_source != nullptr);
     machine->sample_source->out.next_offer_at_ns = 0;
     machine->has_sample_begun = false;
     machine->sample_deadline_ns = machine->now_ns + machine->silence_timeout_ns;
@@ -114,21 +114,21 @@ static const struct rf_handover_peer *find_incompatible(const struct rf_machine 
             return peer;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void end_trial(struct rf_machine *machine)
 {
     machine->is_on_trial = false;
-    machine->sample_source = NULL;
+    machine->sample_source = nullptr;
 }
 
 /* Asks the owners for a sample in turn. The member also passes if they have no entries to try. */
 static void continue_trial(struct rf_machine *machine)
 {
     const struct rf_handover_peer *incompatible = find_incompatible(machine);
-    if (incompatible != NULL) {
-        machine->sample_source = NULL;
+    if (incompatible != nullptr) {
+        machine->sample_source = nullptr;
         machine->trial_problem = rf_problem_with(RF_CAUSE_INCOMPATIBLE, incompatible);
         return;
     }
@@ -136,7 +136,7 @@ static void continue_trial(struct rf_machine *machine)
     bool is_source_valid = false;
     size_t slot = 0;
     const struct rf_handover_peer *source = next_other_owner(machine, RF_HANDOVER_V2, &slot);
-    while (source != NULL) {
+    while (source != nullptr) {
         sources_count++;
         is_source_valid |= source == machine->sample_source;
         source = next_other_owner(machine, RF_HANDOVER_V2, &slot);
@@ -148,11 +148,11 @@ static void continue_trial(struct rf_machine *machine)
     }
     /* The server that would receive the sample may not be running yet. */
     if (!machine->is_healthy || rf_machine_own_addr(machine)[0] == '\0') {
-        machine->sample_source = NULL;
+        machine->sample_source = nullptr;
         return;
     }
     if (is_source_valid) {
-        if (machine->sample_source->in.arrival != NULL ||
+        if (machine->sample_source->in.arrival != nullptr ||
             !rf_machine_is_due(machine, machine->sample_deadline_ns)) {
             return;
         }

@@ -49,11 +49,11 @@ void rf_machine_start_generation(struct rf_machine *machine, const struct rf_set
 static void relabel(struct rf_machine *machine, const struct rf_set *keys,
                     void (*change)(struct rf_label *label, uint64_t timestamp), uint64_t timestamp)
 {
-    if (keys == NULL) {
+    if (keys == nullptr) {
         return;
     }
     const struct rf_labels *old = rf_labels_within(machine->labels, keys);
-    struct rf_labels_builder changed = {0};
+    struct rf_labels_builder changed = {};
     for (size_t i = 0; i < rf_labels_count(old); i++) {
         struct rf_span span = old->spans[i];
         change(&span.label, timestamp);
@@ -167,10 +167,10 @@ void rf_machine_apply_uses(struct rf_machine *machine)
     const struct rf_set *sending = rf_machine_sending_keys(machine);
     const struct rf_set *used = machine->host->take_used(machine->context, &machine->heap);
     relabel(machine, rf_set_minus(used, sending), mark_used, 0);
-    if (sending != NULL) {
+    if (sending != nullptr) {
         return;
     }
-    if (used != NULL && rf_labels_count(machine->labels) >= RESET_LABELS_MAX) {
+    if (used != nullptr && rf_labels_count(machine->labels) >= RESET_LABELS_MAX) {
         forget_full_resets(machine);
     }
     if (rf_labels_count(machine->labels) > LABELS_MAX) {
@@ -180,7 +180,7 @@ void rf_machine_apply_uses(struct rf_machine *machine)
 
 void rf_machine_update_served_keys(struct rf_machine *machine)
 {
-    struct rf_set_merger stopped = {0};
+    struct rf_set_merger stopped = {};
     RF_PEERS_EACH(peer, machine) {
         rf_set_merge(&stopped, peer->out.stopped_keys);
         rf_set_merge(&stopped, peer->in.stopped_keys);
@@ -189,7 +189,7 @@ void rf_machine_update_served_keys(struct rf_machine *machine)
     rf_set_merge(&stopped, rf_machine_clearing_keys(machine));
     const struct rf_set *served = rf_set_minus(machine->authoritative, rf_set_merged(&stopped));
     if (machine->now_ns < machine->serve_again_at_ns) {
-        served = NULL;
+        served = nullptr;
     }
     if (machine->placement != machine->served.placement ||
         !rf_set_equal(served, machine->served.ranges)) {
@@ -201,7 +201,7 @@ void rf_machine_update_served_keys(struct rf_machine *machine)
 static const struct rf_set *keys_to_delay(const struct rf_machine *machine)
 {
     if (rf_machine_phase(machine) >= RF_MACHINE_LEAVING) {
-        return NULL;
+        return nullptr;
     }
     const struct rf_set *keys = rf_set_union(machine->owned, rf_machine_expected_keys(machine));
     RF_LIST_EACH(cleanup, &machine->cleanups, struct rf_cleanup, link) {
@@ -223,8 +223,8 @@ void rf_machine_update_delayed_keys(struct rf_machine *machine)
 
 struct rf_cleanup *rf_machine_add_cleanup(struct rf_machine *machine, struct rf_cleanup wanted)
 {
-    if (wanted.keys.ranges == NULL) {
-        return NULL;
+    if (wanted.keys.ranges == nullptr) {
+        return nullptr;
     }
     struct rf_cleanup *cleanup = rf_calloc_waiting(sizeof(*cleanup));
     *cleanup = wanted;
@@ -253,7 +253,7 @@ void rf_machine_reset(struct rf_machine *machine, const struct rf_set *keys,
     const struct rf_set *absent = rf_set_minus(keys, machine->stored);
     relabel(machine, in_doubt, mark_authoritative, 0);
     rf_machine_report_conflict(machine, in_doubt);
-    if (absent == NULL) {
+    if (absent == nullptr) {
         return;
     }
     const uint64_t reset_at = rf_machine_next_timestamp(machine);
@@ -267,7 +267,7 @@ void rf_machine_reset(struct rf_machine *machine, const struct rf_set *keys,
 
 void rf_machine_report_conflict(struct rf_machine *machine, const struct rf_set *keys)
 {
-    if (keys != NULL) {
+    if (keys != nullptr) {
         machine->stats.conflicts++;
         rf_machine_add_cleanup(
             machine, (struct rf_cleanup){.keys.ranges = keys, .reason = RF_RESET_CONFLICT});
@@ -284,14 +284,14 @@ static bool may_start(struct rf_machine *machine, const struct rf_cleanup *clean
             return false;
         }
     }
-    return rf_machine_busy_keys(machine, cleanup->keys.ranges) == NULL;
+    return rf_machine_busy_keys(machine, cleanup->keys.ranges) == nullptr;
 }
 
 void rf_machine_start_cleanups(struct rf_machine *machine)
 {
     rf_machine_update_served_keys(machine);
     struct rf_cleanup *next = RF_LIST_FIRST(&machine->cleanups, struct rf_cleanup, link);
-    while (next != NULL) {
+    while (next != nullptr) {
         struct rf_cleanup *cleanup = next;
         next = RF_LIST_NEXT(cleanup, struct rf_cleanup, link);
         if (cleanup->is_started || !may_start(machine, cleanup)) {
@@ -311,7 +311,7 @@ void rf_machine_cleared(struct rf_machine *machine, struct rf_cleanup *cleanup)
 {
     RF_LIST_EACH(arrival, &machine->arrivals, struct rf_arrival, link) {
         if (arrival->cleanup == cleanup) {
-            arrival->cleanup = NULL;
+            arrival->cleanup = nullptr;
         }
     }
     if (cleanup->reason == RF_RESET_NEW_GROUP) {

@@ -27,7 +27,7 @@ bool rf_machine_is_standby_for(const struct rf_machine *machine,
 {
     const struct rf_group_view *view = &machine->view;
     const bool peer_may_be_last = strcmp(peer->member.name.id, machine->options.self.id) == 0 ||
-                                  view->ring == NULL || !view->is_current;
+                                  view->ring == nullptr || !view->is_current;
     if (!peer_may_be_last || !rf_handover_peer_is_running(peer) ||
         !rf_machine_is_elsewhere(machine, peer)) {
         return false;
@@ -60,7 +60,7 @@ static bool is_fallback_candidate(const struct rf_machine *machine,
 static struct rf_handover_peer *next_fallback_candidate(const struct rf_machine *machine,
                                                         const struct rf_handover_peer *previous)
 {
-    bool is_next = previous == NULL;
+    bool is_next = previous == nullptr;
     for (int pass = 0; pass < 2; pass++) {
         const bool wants_joiners = pass == 1;
         RF_PEERS_EACH(peer, machine) {
@@ -73,7 +73,7 @@ static struct rf_handover_peer *next_fallback_candidate(const struct rf_machine 
             is_next = peer == previous;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Tries each candidate in turn, and then the owners again. */
@@ -82,29 +82,29 @@ void rf_machine_choose_fallback_receiver(struct rf_machine *machine)
     if (!machine->is_leaving) {
         return;
     }
-    const bool has_ring = machine->view.ring != NULL;
-    const bool is_sending_to_owners = machine->fallback_receiver == NULL && has_ring;
+    const bool has_ring = machine->view.ring != nullptr;
+    const bool is_sending_to_owners = machine->fallback_receiver == nullptr && has_ring;
     if (is_sending_to_owners &&
         !rf_machine_is_due(machine, machine->last_progress_at_ns + machine->timeout_ns)) {
         return;
     }
     /* Among the choices, NULL stands for the owners. */
-    struct rf_handover_peer *first = next_fallback_candidate(machine, NULL);
+    struct rf_handover_peer *first = next_fallback_candidate(machine, nullptr);
     const struct rf_handover_peer *current = machine->fallback_receiver;
-    const bool are_owners_a_choice = has_ring || first == NULL;
+    const bool are_owners_a_choice = has_ring || first == nullptr;
     const bool is_still_a_choice =
-        current != NULL ? is_fallback_candidate(machine, current) : are_owners_a_choice;
+        current != nullptr ? is_fallback_candidate(machine, current) : are_owners_a_choice;
     const uint64_t since_ns = MAX(machine->last_progress_at_ns, machine->fallback_chosen_at_ns);
     if (is_still_a_choice && !rf_machine_is_due(machine, since_ns + machine->silence_timeout_ns)) {
         return;
     }
     machine->fallback_receiver =
         is_still_a_choice ? next_fallback_candidate(machine, current) : first;
-    if (machine->fallback_receiver == NULL && !has_ring) {
+    if (machine->fallback_receiver == nullptr && !has_ring) {
         machine->fallback_receiver = first;
     }
     machine->fallback_chosen_at_ns = machine->now_ns;
-    if (machine->fallback_receiver != NULL) {
+    if (machine->fallback_receiver != nullptr) {
         machine->fallback_receiver->out.next_offer_at_ns = 0;
     }
 }
@@ -142,8 +142,8 @@ static bool is_incompatible_member(const struct rf_handover_peer *peer)
 bool rf_machine_is_last_member(const struct rf_machine *machine)
 {
     /* Plain and incompatible members cannot take the keys, but the group goes on with them. */
-    return next_fallback_candidate(machine, NULL) == NULL &&
-           rf_machine_find_other_owner(machine, RF_NO_HANDOVER) == NULL &&
+    return next_fallback_candidate(machine, nullptr) == nullptr &&
+           rf_machine_find_other_owner(machine, RF_NO_HANDOVER) == nullptr &&
            !rf_machine_has_peer(machine, is_incompatible_member);
 }
 
@@ -176,7 +176,7 @@ bool rf_machine_can_leave(const struct rf_machine *machine)
     if (machine->is_leaving && is_withdrawing(machine)) {
         return false;
     }
-    const bool ends_group = machine->view.ring == NULL && rf_machine_is_last_member(machine) &&
+    const bool ends_group = machine->view.ring == nullptr && rf_machine_is_last_member(machine) &&
                             !awaits_standbys(machine);
-    return machine->stored == NULL || ends_group;
+    return machine->stored == nullptr || ends_group;
 }

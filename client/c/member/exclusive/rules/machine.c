@@ -90,7 +90,8 @@ static void update_peers(struct rf_machine *machine)
     for (size_t i = 0; i < machine->view.members_count; i++) {
         const struct rf_listed *listed = &machine->view.members[i];
         const bool is_running = listed->state == RF_LISTED_RUNNING;
-        const bool is_relevant = is_running || rf_machine_find_peer(machine, &listed->name) != NULL;
+        const bool is_relevant =
+            is_running || rf_machine_find_peer(machine, &listed->name) != nullptr;
         if (rf_process_equal(&listed->name, &machine->options.self) || !is_relevant) {
             continue;
         }
@@ -112,15 +113,16 @@ static void update_peers(struct rf_machine *machine)
 
 static bool has_open_exchange(const struct rf_handover_peer *peer)
 {
-    const bool is_sending = peer->out.offer_message != NULL || peer->out.entries_message != NULL ||
-                            peer->in.answer_message != NULL;
-    return is_sending || peer->out.transfer.is_open || peer->in.arrival != NULL;
+    const bool is_sending = peer->out.offer_message != nullptr ||
+                            peer->out.entries_message != nullptr ||
+                            peer->in.answer_message != nullptr;
+    return is_sending || peer->out.transfer.is_open || peer->in.arrival != nullptr;
 }
 
 static void forget_peers(struct rf_machine *machine)
 {
     struct rf_handover_peer *next = RF_LIST_FIRST(&machine->peers, struct rf_handover_peer, link);
-    while (next != NULL) {
+    while (next != nullptr) {
         struct rf_handover_peer *peer = next;
         next = RF_LIST_NEXT(peer, struct rf_handover_peer, link);
         if (rf_handover_peer_is_running(peer)) {
@@ -138,7 +140,7 @@ static void forget_peers(struct rf_machine *machine)
 /* Ends the messages in both directions, and makes late answers invalid. */
 static void abandon_exchanges(struct rf_machine *machine)
 {
-    while (machine->arrivals.first != NULL) {
+    while (machine->arrivals.first != nullptr) {
         rf_machine_cancel_arrival(machine,
                                   RF_LIST_FIRST(&machine->arrivals, struct rf_arrival, link));
     }
@@ -152,7 +154,7 @@ static void abandon_exchanges(struct rf_machine *machine)
         rf_machine_abort(machine, &peer->in.answer_message);
         free(peer->out.failed_batches.items);
         peer->out = (struct rf_outbound){.last_answer_number = machine->last_message_number};
-        peer->in.expected_keys = NULL;
+        peer->in.expected_keys = nullptr;
         peer->in.linger_until_ns = 0;
         rf_inbound_forget_offer(&peer->in);
     }
@@ -177,8 +179,8 @@ static void change_placement(struct rf_machine *machine, enum rf_placement place
                                (struct rf_cleanup){.keys.ranges = all, .is_barrier = true});
         return;
     }
-    if (machine->has_seen_ring || machine->stored != NULL) {
-        rf_machine_report_loss(machine, machine->stored, RF_KEYS_LOST_TO_PLACEMENT, NULL);
+    if (machine->has_seen_ring || machine->stored != nullptr) {
+        rf_machine_report_loss(machine, machine->stored, RF_KEYS_LOST_TO_PLACEMENT, nullptr);
         rf_machine_drop(machine, all);
         /* The reset is delayed, because members that have not seen the change yet still acknowledge
          * writes. */
@@ -191,9 +193,9 @@ static void change_placement(struct rf_machine *machine, enum rf_placement place
  * cost its entries. */
 static bool must_ignore_ring(const struct rf_machine *machine, const struct rf_group_view *view)
 {
-    const bool may_have_entries = machine->stored != NULL && !machine->options.is_stateless;
+    const bool may_have_entries = machine->stored != nullptr && !machine->options.is_stateless;
     const bool is_other_placement =
-        view->ring != NULL && view->ring->placement != machine->placement;
+        view->ring != nullptr && view->ring->placement != machine->placement;
     return may_have_entries && is_other_placement &&
            rf_group_view_find(view, &machine->options.self)->state != RF_LISTED_RUNNING;
 }
@@ -208,7 +210,7 @@ void rf_machine_observe(struct rf_machine *machine, uint64_t now_ns,
         return;
     }
     if (must_ignore_ring(machine, view)) {
-        machine->view.ring = NULL;
+        machine->view.ring = nullptr;
     }
     view = &machine->view;
     const struct rf_listed *self = rf_group_view_find(view, &machine->options.self);
@@ -224,7 +226,7 @@ void rf_machine_observe(struct rf_machine *machine, uint64_t now_ns,
         return;
     }
     machine->owned = rf_ownership_keys_of(view->ring, &machine->options.self, &machine->heap);
-    if (view->ring == NULL) {
+    if (view->ring == nullptr) {
         machine->ring_empty_since_ns = now_ns;
         return;
     }
@@ -262,7 +264,7 @@ static void apply_rules(struct rf_machine *machine)
 __attribute__((unused)) static void assert_invariants(const struct rf_machine *machine)
 {
     const char *violation = rf_machine_check_invariants(machine);
-    if (violation != NULL) {
+    if (violation != nullptr) {
         rf_assert_failed(violation, __FILE__, __LINE__);
     }
 }
@@ -283,12 +285,12 @@ bool rf_machine_leave(struct rf_machine *machine)
 {
     abandon_exchanges(machine);
     /* A stale ring may lack members that have joined since. */
-    const bool has_stale_ring = !machine->view.is_current && machine->view.ring != NULL;
+    const bool has_stale_ring = !machine->view.is_current && machine->view.ring != nullptr;
     const bool ends_group = rf_machine_is_last_member(machine) && !has_stale_ring;
     if (!ends_group) {
-        rf_machine_report_loss(machine, machine->stored, RF_KEYS_LOST_BY_LEAVING, NULL);
-    } else if (machine->stored != NULL && !machine->options.is_stateless) {
-        machine->host->log(machine->context, RF_KEYS_GROUP_ENDED, NULL, machine->stored);
+        rf_machine_report_loss(machine, machine->stored, RF_KEYS_LOST_BY_LEAVING, nullptr);
+    } else if (machine->stored != nullptr && !machine->options.is_stateless) {
+        machine->host->log(machine->context, RF_KEYS_GROUP_ENDED, nullptr, machine->stored);
     }
     rf_machine_remove_labels(machine, machine->stored);
     machine->has_left = true;
@@ -304,12 +306,12 @@ static void handle_reply(struct rf_machine *machine, struct rf_handover_peer *pe
                          const struct rf_outgoing *message, enum rf_reply reply)
 {
     if (message == peer->in.answer_message) {
-        peer->in.answer_message = NULL;
+        peer->in.answer_message = nullptr;
     } else if (message == peer->out.offer_message) {
-        peer->out.offer_message = NULL;
+        peer->out.offer_message = nullptr;
         rf_machine_handle_offer_reply(machine, peer, reply);
     } else if (message == peer->out.entries_message) {
-        peer->out.entries_message = NULL;
+        peer->out.entries_message = nullptr;
         rf_machine_handle_entries_reply(machine, peer, reply);
     }
 }
@@ -319,7 +321,7 @@ void rf_machine_replied(struct rf_machine *machine, uint64_t now_ns, struct rf_o
 {
     advance(machine, now_ns);
     struct rf_handover_peer *peer = rf_machine_find_peer(machine, &message->envelope.receiver);
-    if (peer != NULL) {
+    if (peer != nullptr) {
         handle_reply(machine, peer, message, reply);
     }
     rf_list_remove(&machine->messages, &message->link);
@@ -342,7 +344,7 @@ enum rf_reply rf_machine_begin(struct rf_machine *machine, uint64_t now_ns,
                                struct rf_arrival **ret_arrival)
 {
     advance(machine, now_ns);
-    *ret_arrival = NULL;
+    *ret_arrival = nullptr;
     if (strcmp(envelope->group, machine->options.group) != 0 ||
         rf_process_equal(&envelope->sender, &machine->options.self)) {
         return RF_REPLY_INVALID;

@@ -60,7 +60,7 @@ static inline bool rf_handover_peer_may_have_keys(const struct rf_handover_peer 
 
 static inline bool rf_outbound_is_moving_keys(const struct rf_outbound *out)
 {
-    return out->pending_keys != NULL || out->transfer.is_open;
+    return out->pending_keys != nullptr || out->transfer.is_open;
 }
 
 static inline struct rf_keys rf_machine_keys(const struct rf_machine *machine,

@@ -12,7 +12,7 @@
 
 bool rf_arrival_is_ready(const struct rf_arrival *arrival)
 {
-    return arrival->is_canceled || arrival->cleanup == NULL;
+    return arrival->is_canceled || arrival->cleanup == nullptr;
 }
 
 bool rf_arrival_wants(const struct rf_arrival *arrival, uint64_t position)
@@ -87,9 +87,9 @@ struct comparison {
 
 static struct comparison compare_labels(struct rf_machine *machine, const struct rf_labels *labels)
 {
-    struct rf_set_builder superseded = {0};
-    struct rf_set_builder conflicting = {0};
-    for (struct rf_overlap overlap = {0};
+    struct rf_set_builder superseded = {};
+    struct rf_set_builder conflicting = {};
+    for (struct rf_overlap overlap = {};
          rf_labels_next_overlap(machine->labels, labels, &overlap);) {
         const struct rf_label arriving = overlap.other;
         bool has_all_writes = rf_label_includes(arriving, overlap.own);
@@ -156,7 +156,7 @@ static bool may_begin_entries(const struct rf_machine *machine, const struct rf_
         return false;
     }
     if (envelope->kind == RF_MESSAGE_TRANSFER) {
-        return peer->in.expected_keys != NULL && machine->now_ns >= machine->receive_again_at_ns;
+        return peer->in.expected_keys != nullptr && machine->now_ns >= machine->receive_again_at_ns;
     }
     return machine->is_on_trial;
 }
@@ -189,7 +189,7 @@ static void finish_arrival(struct rf_machine *machine, struct rf_arrival *arriva
     rf_machine_drop(machine, rf_set_minus(arrival->wanted_keys, taken));
     rf_list_append(&machine->finished_arrivals, &arrival->link);
     struct rf_inbound *in = &arrival->sender->in;
-    in->arrival = NULL;
+    in->arrival = nullptr;
     if (arrival->kind == RF_MESSAGE_TRANSFER) {
         in->last_outcome.transfer_number = arrival->number;
         in->last_outcome.taken_keys = taken;
@@ -199,9 +199,9 @@ static void finish_arrival(struct rf_machine *machine, struct rf_arrival *arriva
 
 void rf_machine_cancel_arrival(struct rf_machine *machine, struct rf_arrival *arrival)
 {
-    if (arrival != NULL) {
+    if (arrival != nullptr) {
         arrival->is_canceled = true;
-        finish_arrival(machine, arrival, NULL);
+        finish_arrival(machine, arrival, nullptr);
     }
 }
 
@@ -226,7 +226,7 @@ static void cancel_arrivals(struct rf_machine *machine,
                             bool (*matches)(struct rf_machine *, const struct rf_arrival *))
 {
     struct rf_arrival *next = RF_LIST_FIRST(&machine->arrivals, struct rf_arrival, link);
-    while (next != NULL) {
+    while (next != nullptr) {
         struct rf_arrival *arrival = next;
         next = RF_LIST_NEXT(arrival, struct rf_arrival, link);
         if (matches(machine, arrival)) {
@@ -251,7 +251,7 @@ static void commit_transfer(struct rf_machine *machine, struct rf_arrival *arriv
     /* A member that has not joined may be a broken deployment, so it takes all keys or none. */
     const bool may_be_broken = arrival->has_install_error && !machine->has_joined;
     if (may_be_broken || arrival->failed_positions_count > RF_FAILED_KEYS_MAX) {
-        finish_arrival(machine, arrival, NULL);
+        finish_arrival(machine, arrival, nullptr);
         return;
     }
     struct rf_handover_peer *peer = arrival->sender;
@@ -271,7 +271,7 @@ static void commit_transfer(struct rf_machine *machine, struct rf_arrival *arriv
     const struct rf_set *taken =
         rf_set_union(installed, rf_set_minus(arrival->superseded_keys, unreportable));
     finish_arrival(machine, arrival, taken);
-    if (taken != NULL) {
+    if (taken != nullptr) {
         machine->has_joined = true;
         machine->stats.received++;
         machine->host->log(machine->context, RF_KEYS_RECEIVED, &peer->member, taken);
@@ -297,7 +297,7 @@ enum rf_reply rf_machine_end_entries(struct rf_machine *machine, struct rf_arriv
         commit_transfer(machine, arrival);
         return RF_REPLY_OK;
     }
-    finish_arrival(machine, arrival, NULL);
+    finish_arrival(machine, arrival, nullptr);
     rf_machine_handle_sample(machine, arrival->sender, arrival->has_installed_entries);
     return RF_REPLY_OK;
 }

@@ -45,7 +45,7 @@ void rf_machine_find_orphans(struct rf_machine *machine, const struct rf_group_v
 {
     const struct rf_owned_keys *part =
         rf_ownership_split_by_owner(previous->ring, all_missing_keys(machine));
-    for (; part->owner != NULL; part++) {
+    for (; part->owner != nullptr; part++) {
         if (rf_group_view_find(&machine->view, &part->owner->name)->state == RF_LISTED_FAILED) {
             rf_machine_add_missing(machine, part->keys, RF_RESET_CRASH, 0);
         } else if (part->owner->version == RF_NO_HANDOVER) {
@@ -61,10 +61,10 @@ void rf_machine_find_orphans(struct rf_machine *machine, const struct rf_group_v
 
 void rf_machine_end_round(struct rf_machine *machine)
 {
-    machine->round_keys = NULL;
-    machine->unclaimed_keys = NULL;
+    machine->round_keys = nullptr;
+    machine->unclaimed_keys = nullptr;
     RF_PEERS_EACH(peer, machine) {
-        peer->out.question = (struct rf_question){0};
+        peer->out.question = (struct rf_question){};
     }
 }
 
@@ -87,7 +87,7 @@ static const struct rf_set *without_moving_keys(struct rf_machine *machine,
 /* Brings the list of missing keys up to date, and returns those that are due. */
 static const struct rf_set *update_missing_keys(struct rf_machine *machine)
 {
-    const struct rf_set *due = NULL;
+    const struct rf_set *due = nullptr;
     const struct rf_set *unlisted = all_missing_keys(machine);
     for (size_t i = 0; i < machine->missing.count; i++) {
         struct rf_timed_keys *missing = &machine->missing.items[i];
@@ -101,8 +101,8 @@ static const struct rf_set *update_missing_keys(struct rf_machine *machine)
                                         machine->timeout_ns};
     rf_timed_keys_append(&machine->missing, added);
     rf_timed_keys_remove_empty(&machine->missing);
-    if (due == NULL || !machine->view.is_current || machine->is_leaving) {
-        return NULL;
+    if (due == nullptr || !machine->view.is_current || machine->is_leaving) {
+        return nullptr;
     }
     return without_moving_keys(machine, due);
 }
@@ -112,7 +112,7 @@ static const struct rf_set *update_missing_keys(struct rf_machine *machine)
 static const struct rf_set *keys_awaiting_reset(struct rf_machine *machine)
 {
     if (machine->is_leaving) {
-        return NULL;
+        return nullptr;
     }
     const struct rf_listed *self = rf_group_view_find(&machine->view, &machine->options.self);
     if (rf_machine_phase(machine) == RF_MACHINE_STARTING && self->state == RF_LISTED_RUNNING) {
@@ -130,7 +130,7 @@ static void report_wait_for_majority(struct rf_machine *machine)
         return;
     }
     const struct rf_set *keys = keys_awaiting_reset(machine);
-    if (keys == NULL) {
+    if (keys == nullptr) {
         machine->report_wait_at_ns = 0;
         return;
     }
@@ -139,7 +139,7 @@ static void report_wait_for_majority(struct rf_machine *machine)
     }
     if (!machine->has_reported_wait && rf_machine_is_due(machine, machine->report_wait_at_ns)) {
         machine->has_reported_wait = true;
-        machine->host->log(machine->context, RF_KEYS_AWAIT_MAJORITY, NULL, keys);
+        machine->host->log(machine->context, RF_KEYS_AWAIT_MAJORITY, nullptr, keys);
     }
 }
 
@@ -169,7 +169,7 @@ static void reset_unclaimed_keys(struct rf_machine *machine, bool has_silent_pee
     for (size_t i = 0; i < machine->missing.count; i++) {
         const struct rf_timed_keys *missing = &machine->missing.items[i];
         const struct rf_set *keys = rf_set_intersect(missing->keys, machine->unclaimed_keys);
-        if (keys == NULL) {
+        if (keys == nullptr) {
             continue;
         }
         if (has_silent_peer && !may_ignore_silent_peers(machine, missing)) {
@@ -203,7 +203,7 @@ static void ask_peers(struct rf_machine *machine)
 /* Keeps the round from resetting any key. The keys stay due for the next round. */
 static void invalidate_round(struct rf_machine *machine)
 {
-    machine->unclaimed_keys = NULL;
+    machine->unclaimed_keys = nullptr;
 }
 
 static void update_needed_peers(struct rf_machine *machine)
@@ -234,7 +234,7 @@ static void continue_round(struct rf_machine *machine, const struct rf_set *due)
     /* A late round goes on unless other keys wait for the next one, so that an overloaded group
      * gets no further load. */
     const bool holds_up_other_keys = is_late && !rf_set_covers(machine->round_keys, due);
-    if (machine->unclaimed_keys == NULL || holds_up_other_keys ||
+    if (machine->unclaimed_keys == nullptr || holds_up_other_keys ||
         rf_machine_is_due(machine, machine->round_started_at_ns + machine->timeout_ns)) {
         rf_machine_end_round(machine);
         return;
@@ -258,7 +258,7 @@ static void forget_sent_keys(struct rf_machine *machine)
     for (size_t i = 0; i < machine->recently_sent.count; i++) {
         struct rf_timed_keys *sent = &machine->recently_sent.items[i];
         if (machine->now_ns > sent->since_ns + machine->timeout_ns) {
-            sent->keys = NULL;
+            sent->keys = nullptr;
         }
     }
     rf_timed_keys_remove_empty(&machine->recently_sent);
@@ -270,14 +270,14 @@ void rf_machine_recover_missing_keys(struct rf_machine *machine)
     rf_machine_check_steadiness(machine);
     report_wait_for_majority(machine);
     const struct rf_set *due = update_missing_keys(machine);
-    if (machine->round_keys != NULL) {
+    if (machine->round_keys != nullptr) {
         machine->unclaimed_keys = rf_set_intersect(machine->unclaimed_keys, due);
         continue_round(machine, due);
     }
     const struct rf_set *still_due = rf_set_minus(due, machine->authoritative);
-    if (still_due == NULL) {
+    if (still_due == nullptr) {
         machine->round_backoff_ns = 0;
-    } else if (machine->round_keys == NULL &&
+    } else if (machine->round_keys == nullptr &&
                rf_machine_is_due(machine, machine->next_round_at_ns)) {
         start_round(machine, still_due);
     }
@@ -302,7 +302,7 @@ void rf_machine_handle_claims(struct rf_machine *machine, struct rf_handover_pee
     for (size_t i = 0; i < machine->missing.count; i++) {
         const struct rf_timed_keys missing = machine->missing.items[i];
         const struct rf_set *keys = rf_set_intersect(missing.keys, answer->claimed_keys);
-        if (keys != NULL && missing.reason != RF_RESET_TIMEOUT) {
+        if (keys != nullptr && missing.reason != RF_RESET_TIMEOUT) {
             rf_machine_add_missing(machine, keys, missing.reason, 0);
             i++; /* The insertion has shifted the elements. */
         }
@@ -314,7 +314,7 @@ void rf_machine_handle_claims(struct rf_machine *machine, struct rf_handover_pee
 void rf_machine_claim(const struct rf_machine *machine, const struct rf_set *keys,
                       struct rf_handover_envelope *answer)
 {
-    if (keys == NULL) {
+    if (keys == nullptr) {
         return;
     }
     const struct rf_set *own = rf_set_union(

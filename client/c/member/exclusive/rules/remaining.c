@@ -28,7 +28,7 @@ static bool has_caught_up(const struct rf_machine *machine)
 
 void rf_machine_track_absence(struct rf_machine *machine)
 {
-    if (machine->stored == NULL) {
+    if (machine->stored == nullptr) {
         machine->has_unresolved_absence = false;
         return;
     }
@@ -42,7 +42,7 @@ void rf_machine_track_absence(struct rf_machine *machine)
 /* Returns the keys whose outdated entries a cleanup has yet to delete. */
 static const struct rf_set *keys_to_drop(const struct rf_machine *machine)
 {
-    struct rf_set_merger merger = {0};
+    struct rf_set_merger merger = {};
     RF_LIST_EACH(cleanup, &machine->cleanups, struct rf_cleanup, link) {
         const bool keeps_entries = cleanup->is_barrier || cleanup->reason == RF_RESET_CONFLICT;
         if (!keeps_entries && cleanup->keys.placement == machine->placement) {
@@ -54,7 +54,7 @@ static const struct rf_set *keys_to_drop(const struct rf_machine *machine)
 
 static const struct rf_set *possibly_taken_keys(const struct rf_machine *machine)
 {
-    struct rf_set_merger merger = {0};
+    struct rf_set_merger merger = {};
     RF_PEERS_EACH(peer, machine) {
         if (peer->out.transfer.may_be_complete) {
             rf_set_merge(&merger, peer->out.transfer.keys);
@@ -87,7 +87,7 @@ static bool doubts_all_keys(const struct rf_machine *machine, uint64_t now_ns)
 struct rf_remaining rf_machine_remaining(const struct rf_machine *machine, uint64_t now_ns)
 {
     const struct rf_set *keys = rf_set_minus(machine->stored, keys_to_drop(machine));
-    const struct rf_set *certain = NULL;
+    const struct rf_set *certain = nullptr;
     if (!doubts_all_keys(machine, now_ns)) {
         certain = rf_set_minus(machine->authoritative, possibly_taken_keys(machine));
     }

@@ -11,7 +11,7 @@ void rf_machine_supervise_sample(struct rf_machine *machine, struct rf_handover_
     if (machine->now_ns >= peer->in.last_offer_at_ns + machine->silence_timeout_ns) {
         out->wants_sample = false;
     }
-    if (rf_outbound_phase(out) == RF_OUT_SENDING_SAMPLE && out->pending_keys != NULL) {
+    if (rf_outbound_phase(out) == RF_OUT_SENDING_SAMPLE && out->pending_keys != nullptr) {
         /* The peer may have joined because it has the sample, so its reply gets a moment. */
         out->entries_message->deadline_ns =
             MIN(out->entries_message->deadline_ns, machine->now_ns + machine->timeout_ns / 100);

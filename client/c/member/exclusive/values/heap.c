@@ -15,7 +15,7 @@ void *rf_realloc_waiting(void *memory, size_t size)
 {
     for (;;) {
         void *moved = realloc(memory, size);
-        if (moved != NULL) {
+        if (moved != nullptr) {
             return moved;
         }
         rf_wait_for_memory();
@@ -24,12 +24,12 @@ void *rf_realloc_waiting(void *memory, size_t size)
 
 void *rf_calloc_waiting(size_t size)
 {
-    return memset(rf_realloc_waiting(NULL, size), 0, size);
+    return memset(rf_realloc_waiting(nullptr, size), 0, size);
 }
 
 void rf_heap_add(struct rf_heap *heap, void *value)
 {
-    if (value != NULL) {
+    if (value != nullptr) {
         *(struct rf_heap_header *)value =
             (struct rf_heap_header){.heap = heap, .next = heap->values};
         heap->values = value;
@@ -38,7 +38,7 @@ void rf_heap_add(struct rf_heap *heap, void *value)
 
 void rf_heap_sweep(struct rf_heap *heap)
 {
-    for (struct rf_heap_header **at = &heap->values; *at != NULL;) {
+    for (struct rf_heap_header **at = &heap->values; *at != nullptr;) {
         struct rf_heap_header *value = *at;
         if (value->is_marked) {
             value->is_marked = false;

@@ -40,7 +40,7 @@ void rf_heap_add(struct rf_heap *heap, void *value);
 /* Lets a value survive the next sweep. NULL is allowed. Other threads may be reading it. */
 static inline void rf_heap_mark(const void *value)
 {
-    if (value != NULL) {
+    if (value != nullptr) {
         ((struct rf_heap_header *)value)->is_marked = true;
     }
 }

@@ -42,11 +42,11 @@ static bool continues(const struct rf_span *previous, struct rf_span span)
 void rf_labels_add(struct rf_labels_builder *builder, struct rf_span span)
 {
     const size_t count = rf_labels_count(builder->labels);
-    if (builder->labels != NULL && continues(&builder->labels->spans[count - 1], span)) {
+    if (builder->labels != nullptr && continues(&builder->labels->spans[count - 1], span)) {
         builder->labels->spans[count - 1].range.last = span.range.last;
         return;
     }
-    if (builder->labels == NULL || count == builder->capacity) {
+    if (builder->labels == nullptr || count == builder->capacity) {
         builder->capacity = 2 * count + 4;
         builder->labels = rf_realloc_waiting(builder->labels, sizeof(struct rf_labels) +
                                                                   builder->capacity * sizeof(span));
@@ -63,10 +63,10 @@ const struct rf_labels *rf_labels_finish(struct rf_labels_builder *builder, stru
 
 const struct rf_labels *rf_label_all(const struct rf_set *keys, struct rf_label label)
 {
-    if (keys == NULL) {
-        return NULL;
+    if (keys == nullptr) {
+        return nullptr;
     }
-    struct rf_labels_builder result = {0};
+    struct rf_labels_builder result = {};
     for (size_t i = 0; i < keys->count; i++) {
         rf_labels_add(&result, (struct rf_span){keys->ranges[i], label});
     }
@@ -75,7 +75,7 @@ const struct rf_labels *rf_label_all(const struct rf_set *keys, struct rf_label 
 
 const struct rf_labels *rf_labels_copy(struct rf_heap *heap, const struct rf_labels *labels)
 {
-    struct rf_labels_builder result = {0};
+    struct rf_labels_builder result = {};
     for (size_t i = 0; i < rf_labels_count(labels); i++) {
         rf_labels_add(&result, labels->spans[i]);
     }
@@ -85,12 +85,12 @@ const struct rf_labels *rf_labels_copy(struct rf_heap *heap, const struct rf_lab
 const struct rf_set *rf_labels_where(const struct rf_labels *labels,
                                      bool (*matches)(struct rf_label))
 {
-    if (labels == NULL) {
-        return NULL;
+    if (labels == nullptr) {
+        return nullptr;
     }
-    struct rf_set_builder keys = {0};
+    struct rf_set_builder keys = {};
     for (size_t i = 0; i < labels->count; i++) {
-        if (matches == NULL || matches(labels->spans[i].label)) {
+        if (matches == nullptr || matches(labels->spans[i].label)) {
             rf_set_add(&keys, labels->spans[i].range);
         }
     }
@@ -99,7 +99,7 @@ const struct rf_set *rf_labels_where(const struct rf_labels *labels,
 
 const struct rf_set *rf_labels_keys(const struct rf_labels *labels)
 {
-    return rf_labels_where(labels, NULL);
+    return rf_labels_where(labels, nullptr);
 }
 
 bool rf_labels_next_overlap(const struct rf_labels *own, const struct rf_labels *other,
@@ -126,12 +126,12 @@ bool rf_labels_next_overlap(const struct rf_labels *own, const struct rf_labels 
 
 const struct rf_labels *rf_labels_within(const struct rf_labels *labels, const struct rf_set *keys)
 {
-    if (labels == NULL) {
-        return NULL;
+    if (labels == nullptr) {
+        return nullptr;
     }
-    const struct rf_labels *mask = rf_label_all(keys, (struct rf_label){0});
-    struct rf_labels_builder result = {0};
-    for (struct rf_overlap overlap = {0}; rf_labels_next_overlap(labels, mask, &overlap);) {
+    const struct rf_labels *mask = rf_label_all(keys, (struct rf_label){});
+    struct rf_labels_builder result = {};
+    for (struct rf_overlap overlap = {}; rf_labels_next_overlap(labels, mask, &overlap);) {
         rf_labels_add(&result, (struct rf_span){overlap.range, overlap.own});
     }
     return rf_labels_finish(&result, labels->header.heap);
@@ -139,7 +139,7 @@ const struct rf_labels *rf_labels_within(const struct rf_labels *labels, const s
 
 const struct rf_labels *rf_labels_without(const struct rf_labels *labels, const struct rf_set *keys)
 {
-    if (keys == NULL) {
+    if (keys == nullptr) {
         return labels;
     }
     return rf_labels_within(labels, rf_set_minus(rf_set_all(keys->header.heap), keys));
@@ -149,10 +149,10 @@ const struct rf_labels *rf_labels_with(const struct rf_labels *labels,
                                        const struct rf_labels *other)
 {
     const struct rf_labels *rest = rf_labels_without(labels, rf_labels_keys(other));
-    if (rest == NULL || other == NULL) {
-        return rest != NULL ? rest : other;
+    if (rest == nullptr || other == nullptr) {
+        return rest != nullptr ? rest : other;
     }
-    struct rf_labels_builder result = {0};
+    struct rf_labels_builder result = {};
     for (size_t i = 0, j = 0; i < rest->count || j < other->count;) {
         const bool is_own_next =
             i < rest->count &&

@@ -42,7 +42,7 @@ struct rf_labels {
 
 static inline size_t rf_labels_count(const struct rf_labels *labels)
 {
-    return labels != NULL ? labels->count : 0;
+    return labels != nullptr ? labels->count : 0;
 }
 
 /* A builder starts zeroed, and must be finished. */

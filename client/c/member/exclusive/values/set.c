@@ -10,14 +10,14 @@
 void rf_set_add(struct rf_set_builder *builder, struct rf_range range)
 {
     const size_t count = rf_set_count(builder->set);
-    if (builder->set != NULL) {
+    if (builder->set != nullptr) {
         struct rf_range *previous = &builder->set->ranges[count - 1];
         if (range.first <= previous->last || range.first - 1 == previous->last) {
             previous->last = MAX(previous->last, range.last);
             return;
         }
     }
-    if (builder->set == NULL || count == builder->capacity) {
+    if (builder->set == nullptr || count == builder->capacity) {
         builder->capacity = 2 * count + 4;
         builder->set = rf_realloc_waiting(builder->set, sizeof(struct rf_set) +
                                                             builder->capacity * sizeof(range));
@@ -34,14 +34,14 @@ const struct rf_set *rf_set_finish(struct rf_set_builder *builder, struct rf_hea
 
 const struct rf_set *rf_set_all(struct rf_heap *heap)
 {
-    struct rf_set_builder result = {0};
+    struct rf_set_builder result = {};
     rf_set_add(&result, (struct rf_range){0, UINT64_MAX});
     return rf_set_finish(&result, heap);
 }
 
 const struct rf_set *rf_set_copy(struct rf_heap *heap, const struct rf_set *set)
 {
-    struct rf_set_builder result = {0};
+    struct rf_set_builder result = {};
     for (size_t i = 0; i < rf_set_count(set); i++) {
         rf_set_add(&result, set->ranges[i]);
     }
@@ -58,10 +58,10 @@ static int compare_positions(const void *a, const void *b)
 const struct rf_set *rf_set_of(struct rf_heap *heap, uint64_t *positions, size_t count)
 {
     if (count == 0) {
-        return NULL;
+        return nullptr;
     }
     qsort(positions, count, sizeof(positions[0]), compare_positions);
-    struct rf_set_builder result = {0};
+    struct rf_set_builder result = {};
     for (size_t i = 0; i < count; i++) {
         rf_set_add(&result, (struct rf_range){positions[i], positions[i]});
     }
@@ -70,10 +70,10 @@ const struct rf_set *rf_set_of(struct rf_heap *heap, uint64_t *positions, size_t
 
 const struct rf_set *rf_set_union(const struct rf_set *a, const struct rf_set *b)
 {
-    if (a == NULL || b == NULL) {
-        return a != NULL ? a : b;
+    if (a == nullptr || b == nullptr) {
+        return a != nullptr ? a : b;
     }
-    struct rf_set_builder result = {0};
+    struct rf_set_builder result = {};
     for (size_t i = 0, j = 0; i < a->count || j < b->count;) {
         const bool is_a_next =
             i < a->count && (j == b->count || a->ranges[i].first < b->ranges[j].first);
@@ -90,20 +90,20 @@ const struct rf_set *rf_set_union(const struct rf_set *a, const struct rf_set *b
 
 void rf_set_merge(struct rf_set_merger *merger, const struct rf_set *set)
 {
-    if (set == NULL) {
+    if (set == nullptr) {
         return;
     }
     size_t level = 0;
-    for (; merger->levels[level] != NULL; level++) {
+    for (; merger->levels[level] != nullptr; level++) {
         set = rf_set_union(set, merger->levels[level]);
-        merger->levels[level] = NULL;
+        merger->levels[level] = nullptr;
     }
     merger->levels[level] = set;
 }
 
 const struct rf_set *rf_set_merged(const struct rf_set_merger *merger)
 {
-    const struct rf_set *result = NULL;
+    const struct rf_set *result = nullptr;
     for (size_t level = 0; level < RF_MERGER_LEVELS; level++) {
         result = rf_set_union(result, merger->levels[level]);
     }
@@ -137,10 +137,10 @@ static size_t search(const struct rf_set *set, uint64_t position)
 
 const struct rf_set *rf_set_intersect(const struct rf_set *a, const struct rf_set *b)
 {
-    if (a == NULL || b == NULL) {
-        return NULL;
+    if (a == nullptr || b == nullptr) {
+        return nullptr;
     }
-    struct rf_set_builder result = {0};
+    struct rf_set_builder result = {};
     /* Each step intersects every failed batch with all pending keys, so this must not visit all of
      * those. */
     size_t at = search(b, a->ranges[0].first);
@@ -174,10 +174,10 @@ static void add_outside(struct rf_set_builder *result, struct rf_range range,
 
 const struct rf_set *rf_set_minus(const struct rf_set *a, const struct rf_set *b)
 {
-    if (a == NULL || b == NULL) {
+    if (a == nullptr || b == nullptr) {
         return a;
     }
-    struct rf_set_builder result = {0};
+    struct rf_set_builder result = {};
     for (size_t i = 0, at = 0; i < a->count; i++) {
         at = skip_to(b, at, a->ranges[i].first);
         add_outside(&result, a->ranges[i], b, at);
@@ -187,10 +187,10 @@ const struct rf_set *rf_set_minus(const struct rf_set *a, const struct rf_set *b
 
 const struct rf_set *rf_set_prefix(const struct rf_set *set, double share)
 {
-    if (set == NULL) {
-        return NULL;
+    if (set == nullptr) {
+        return nullptr;
     }
-    struct rf_set_builder result = {0};
+    struct rf_set_builder result = {};
     uint64_t left = MAX((uint64_t)(share * (double)RF_RING_POSITIONS), 1);
     for (size_t i = 0; i < set->count && left > 0; i++) {
         const struct rf_range range = set->ranges[i];
@@ -203,7 +203,7 @@ const struct rf_set *rf_set_prefix(const struct rf_set *set, double share)
 
 bool rf_set_contains(const struct rf_set *set, uint64_t position)
 {
-    if (set == NULL) {
+    if (set == nullptr) {
         return false;
     }
     const size_t at = search(set, position);
@@ -212,7 +212,7 @@ bool rf_set_contains(const struct rf_set *set, uint64_t position)
 
 bool rf_set_overlaps(const struct rf_set *a, const struct rf_set *b)
 {
-    for (size_t i = 0, at = 0; b != NULL && i < rf_set_count(a); i++) {
+    for (size_t i = 0, at = 0; b != nullptr && i < rf_set_count(a); i++) {
         at = skip_to(b, at, a->ranges[i].first);
         if (at < b->count && b->ranges[at].first <= a->ranges[i].last) {
             return true;
@@ -223,8 +223,8 @@ bool rf_set_overlaps(const struct rf_set *a, const struct rf_set *b)
 
 bool rf_set_covers(const struct rf_set *set, const struct rf_set *part)
 {
-    if (set == NULL) {
-        return part == NULL;
+    if (set == nullptr) {
+        return part == nullptr;
     }
     for (size_t i = 0, at = 0; i < rf_set_count(part); i++) {
         at = skip_to(set, at, part->ranges[i].last);
@@ -237,7 +237,7 @@ bool rf_set_covers(const struct rf_set *set, const struct rf_set *part)
 
 bool rf_set_equal(const struct rf_set *a, const struct rf_set *b)
 {
-    if (a == b || a == NULL || b == NULL) {
+    if (a == b || a == nullptr || b == nullptr) {
         return a == b;
     }
     return a->count == b->count &&

@@ -25,7 +25,7 @@ struct rf_set {
 
 static inline size_t rf_set_count(const struct rf_set *set)
 {
-    return set != NULL ? set->count : 0;
+    return set != nullptr ? set->count : 0;
 }
 
 /* A builder starts zeroed, and must be finished. */

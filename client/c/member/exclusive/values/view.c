@@ -29,7 +29,7 @@ static struct rf_owned_arc find_arc(const struct rf_ownership *ring, size_t *at,
 /* Replaces the ring's arcs with those of exactly these keys. */
 static void find_arcs(struct rf_ownership *ring, const struct rf_set *keys)
 {
-    struct rf_owned_arc *arcs = NULL;
+    struct rf_owned_arc *arcs = nullptr;
     size_t count = 0;
     size_t capacity = 0;
     for (size_t i = 0, at = 0; i < keys->count; i++) {
@@ -55,7 +55,7 @@ const struct rf_owned_keys *rf_ownership_split_by_owner(struct rf_ownership *rin
                                                         const struct rf_set *keys)
 {
     static const struct rf_owned_keys end;
-    if (ring == NULL || keys == NULL) {
+    if (ring == nullptr || keys == nullptr) {
         return &end;
     }
     find_arcs(ring, keys);
@@ -70,7 +70,7 @@ const struct rf_owned_keys *rf_ownership_split_by_owner(struct rf_ownership *rin
     rf_heap_add(keys->header.heap, result);
     for (size_t slot = 0, count = 0; slot < ring->slots_count; slot++) {
         const struct rf_set *owned = rf_set_finish(&sets[slot], keys->header.heap);
-        if (owned != NULL) {
+        if (owned != nullptr) {
             result->parts[count] = (struct rf_owned_keys){ring->members[slot], owned};
             count++;
         }
@@ -82,12 +82,12 @@ const struct rf_owned_keys *rf_ownership_split_by_owner(struct rf_ownership *rin
 const struct rf_set *rf_ownership_keys_of(const struct rf_ownership *ring,
                                           const struct rf_process *name, struct rf_heap *heap)
 {
-    for (size_t slot = 0; ring != NULL && slot < ring->slots_count; slot++) {
-        if (ring->members[slot] != NULL && rf_process_equal(&ring->members[slot]->name, name)) {
+    for (size_t slot = 0; ring != nullptr && slot < ring->slots_count; slot++) {
+        if (ring->members[slot] != nullptr && rf_process_equal(&ring->members[slot]->name, name)) {
             return ring->find_keys(ring->source, slot, heap);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static int compare_id(const void *id, const void *member)
@@ -102,7 +102,7 @@ const struct rf_listed *rf_group_view_find_id(const struct rf_group_view *view, 
     }
     const struct rf_listed *found =
         bsearch(id, view->members, view->members_count, sizeof(*found), compare_id);
-    return found != NULL ? found : &unlisted;
+    return found != nullptr ? found : &unlisted;
 }
 
 const struct rf_listed *rf_group_view_find(const struct rf_group_view *view,

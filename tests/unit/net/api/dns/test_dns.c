@@ -37,12 +37,12 @@ static ns_msg reply;
 static int set_up(void **state)
 {
     (void)state;
-    catalog = NULL;
+    catalog = nullptr;
     memset(&counters, 0, sizeof(counters));
-    cache = (struct rf_dns_cache){0};
+    cache = (struct rf_dns_cache){};
     context = (struct rf_dns_context){.counters = &counters, .sampler = &sampler, .cache = &cache};
     edns_size = 0;
-    return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL);
+    return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr);
 }
 
 static int tear_down(void **state)
@@ -82,7 +82,7 @@ static void print_record(FILE *text, ns_sect section, const ns_rr *record)
     char name[NS_MAXDNAME] = "SOA";
     const bool is_address = record->type == ns_t_a || record->type == ns_t_aaaa;
     assert_int_equal(record->ttl,
-                     is_address && strcasestr(record->name, ".by-ip.") != NULL ? 3600 : 1);
+                     is_address && strcasestr(record->name, ".by-ip.") != nullptr ? 3600 : 1);
     fputs("; ", text);
     if (section != ns_s_an) {
         fprintf(text, "%s ", record->name);
@@ -108,8 +108,8 @@ static const char *answer(void)
     static uint8_t out[RF_DNS_REPLY_SIZE_MAX];
     static char line[1024];
     struct rf_catalog *next;
-    assert_int_equal(rf_member_table_commit(table, &next, NULL), 0);
-    if (next != NULL) {
+    assert_int_equal(rf_member_table_commit(table, &next, nullptr), 0);
+    if (next != nullptr) {
         rf_catalog_free(catalog);
         context.catalog = catalog = next;
     }
@@ -355,7 +355,7 @@ static size_t count_with_label(const char *label)
         char made[5] = "";
         const char *name = rf_catalog_group_at(catalog, i)->name;
         for (size_t at = 0; name[at] != '\0'; at++) {
-            made[at] = (char)(strchr(" ./~", name[at]) != NULL ? '-' : tolower(name[at]));
+            made[at] = (char)(strchr(" ./~", name[at]) != nullptr ? '-' : tolower(name[at]));
         }
         count += strcmp(made, label) == 0;
     }
@@ -376,8 +376,8 @@ static void the_search_for_a_label_finds_what_a_full_scan_finds(void **state)
         const struct rf_group *group;
         random_name(&random, "az0_-b", name);
         const size_t count =
-            rf_catalog_group(catalog, name, strlen(name)) != NULL ? 1 : count_with_label(name);
-        assert_int_equal(rf_dns_find_group(catalog, NULL, name, &group), count < 2 ? count : 2);
+            rf_catalog_group(catalog, name, strlen(name)) != nullptr ? 1 : count_with_label(name);
+        assert_int_equal(rf_dns_find_group(catalog, nullptr, name, &group), count < 2 ? count : 2);
     }
 }
 
@@ -432,17 +432,17 @@ static void only_changed_addresses_are_parsed_again(void **state)
                                .state = RF_MEMBER_ALIVE};
     add("web", "not an address");
     add_many("web", 20);
-    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &member, nullptr), 1);
     EXPECT("web.regfast", aaaa, "OK; 2001:db8::f0:a");
     assert_int_equal(cache.parsed_count, 22);
 
     member.load = 5;
-    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &member, nullptr), 1);
     EXPECT("web.regfast", aaaa, "OK; 2001:db8::f0:a");
     assert_int_equal(cache.builds_count, 1);
 
     member.addr = "[2001:db8::2]:80";
-    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &member, nullptr), 1);
     EXPECT("web.regfast", aaaa, "OK; 2001:db8::2");
     assert_int_equal(cache.parsed_count, 22 + 2); /* the invalid address is tried again */
 }
@@ -463,7 +463,7 @@ static void services_from_reused_addresses_equal_fresh_ones(void **state)
         } else {
             sample_put(table, "web", id, addr, weight, RF_MEMBER_ALIVE);
         }
-        struct rf_dns_cache empty = {0};
+        struct rf_dns_cache empty = {};
         context.cache = &empty;
         char *fresh = strdup(ask("_web._tcp.regfast", ns_t_srv));
         rf_dns_cache_fini(&empty);
@@ -495,5 +495,5 @@ int main(void)
         TEST(only_changed_addresses_are_parsed_again),
         TEST(services_from_reused_addresses_equal_fresh_ones),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -35,7 +35,7 @@ static struct fixture fixture_begin(enum rf_check_kind kind)
     assert_int_equal(getsockname(fixture.fd, (struct sockaddr *)&name, &size), 0);
     rf_address_from_sockaddr((struct sockaddr *)&name, &bound);
     const struct rf_check_target target = {kind, {"192.0.2.1", bound.port}, "/health?a=1", false};
-    rf_check_init(&fixture.check, &target, &(struct rf_check_settings){0});
+    rf_check_init(&fixture.check, &target, &(struct rf_check_settings){});
     rf_check_set_addresses(&fixture.check, addresses, 2);
     return fixture;
 }
@@ -69,7 +69,7 @@ static int take_request(struct fixture *fixture)
     static const char start[] = "GET /health?a=1 HTTP/1.1\r\nHost: 192.0.2.1:";
     char request[512];
     next_try(&fixture->check);
-    const int fd = accept(fixture->fd, NULL, NULL);
+    const int fd = accept(fixture->fd, nullptr, nullptr);
     assert_true(read(fd, request, sizeof(request)) > 0);
     assert_memory_equal(request, start, strlen(start));
     return fd;
@@ -90,7 +90,7 @@ static void health_follows_fall_and_rise(void **state)
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         const struct rf_check_settings settings = {.fall = cases[i].fall, .rise = cases[i].rise};
-        struct rf_health health = {0};
+        struct rf_health health = {};
         char seen[16] = "";
         for (size_t k = 0; cases[i].results[k] != '\0'; k++) {
             static const char results[] = "+-t";
@@ -130,7 +130,7 @@ static void a_service_never_sees_a_tcp_check(void **state)
         next_try(&fixture.check);
         assert_string_equal(fixture.check.reason, "");
         if (poll(&(struct pollfd){.fd = fixture.fd, .events = POLLIN}, 1, 0) > 0) {
-            close(accept(fixture.fd, NULL, NULL));
+            close(accept(fixture.fd, nullptr, nullptr));
             seen_count++;
         }
     }
@@ -153,7 +153,7 @@ static void a_lost_handshake_is_repeated_within_the_attempt(void **state)
     rf_check_set_addresses(&fixture.check, &(struct rf_address){{127, 0, 0, 1}, 4, 0}, 1);
     assert_false(rf_check_step(&fixture.check, 0));
     assert_int_equal(rf_check_deadline_ns(&fixture.check), 100 * RF_MS);
-    close(accept(fixture.fd, NULL, NULL));
+    close(accept(fixture.fd, nullptr, nullptr));
     (void)rf_check_step(&fixture.check, 100 * RF_MS);
     drive(&fixture.check, POLLOUT);
     assert_true(fixture.check.health.has_passed);
@@ -241,8 +241,8 @@ static void a_pause_of_three_seconds_is_one_failure_at_most(void **state)
     (void)rf_check_step(&fixture.check, failed_ms * RF_MS);
     drive(&fixture.check, POLLOUT);
     assert_false(rf_check_step(&fixture.check, 3 * RF_S));
-    const int second = accept(fixture.fd, NULL, NULL);
-    assert_true(read(second, (char[512]){0}, 512) > 0);
+    const int second = accept(fixture.fd, nullptr, nullptr);
+    assert_true(read(second, (char[512]){}, 512) > 0);
     answer(&fixture, second);
     assert_true(fixture.check.health.has_passed && fixture.check.health.failures_count == 0);
     fixture_end(&fixture);
@@ -293,7 +293,7 @@ static void targets_are_read_or_refused(void **state)
     char text[600];
     struct rf_check_target target;
     for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
-        assert_int_equal(rf_check_target_parse(good[i][0], &service, &target, NULL), 0);
+        assert_int_equal(rf_check_target_parse(good[i][0], &service, &target, nullptr), 0);
         snprintf(text, sizeof(text), "%s %u %s", target.address.host, target.address.port,
                  target.path);
         assert_string_equal(text, good[i][1]);
@@ -310,7 +310,7 @@ static void targets_are_read_or_refused(void **state)
                                "http://a/\r\nX:1",
                                text};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
-        assert_int_equal(rf_check_target_parse(bad[i], &service, &target, NULL), -EINVAL);
+        assert_int_equal(rf_check_target_parse(bad[i], &service, &target, nullptr), -EINVAL);
     }
 }
 
@@ -328,6 +328,6 @@ int main(void)
         cmocka_unit_test(our_lack_of_descriptors_does_not_count),
         cmocka_unit_test(targets_are_read_or_refused),
     };
-    assert_int_equal(rf_curl_load(NULL), 0);
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    assert_int_equal(rf_curl_load(nullptr), 0);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -202,7 +202,7 @@ static struct rf_service_context context_now(void)
 static void hang_up(void)
 {
     rf_watches_end(&watches, &peer.client_state);
-    peer = (struct rf_peer){0};
+    peer = (struct rf_peer){};
 }
 
 /*
@@ -322,7 +322,7 @@ static void binary_match_names_the_owner_and_the_group_version(void **state)
     converse_whole();
     struct rf_wire_match_reply reply;
     const struct rf_slice payload = only_reply(RF_WIRE_OK);
-    assert_int_equal(rf_wire_match_reply_decode(payload.data, payload.size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_match_reply_decode(payload.data, payload.size, &reply, nullptr), 0);
     assert_int_equal(reply.version, group_named("web")->version);
     assert_owner(&reply.owner, owner_named("web", "alice"));
     assert_int_equal(requests_of_method(&counters.requests, RF_METHOD_MATCH), 1);
@@ -376,7 +376,7 @@ static void binary_answers_say_how_well_the_registry_hears_the_others(void **sta
             if (rf_wire_is_answer(status) && good.op == RF_WIRE_GROUPS) {
                 assert_int_equal(payload.size, good.payload_size);
                 assert_int_equal(
-                    rf_wire_groups_reply_decode(payload.data, payload.size, &groups, NULL), 0);
+                    rf_wire_groups_reply_decode(payload.data, payload.size, &groups, nullptr), 0);
                 while (rf_wire_groups_next(&groups.groups, &group)) {
                     assert_int_equal(group.state, cluster_state);
                 }
@@ -416,12 +416,13 @@ static void binary_runs_of_matches_answer_each_from_its_group(void **state)
     for (uint32_t i = 0; i < COUNT; i++) {
         struct rf_wire_match_reply reply;
         const struct rf_group *group = group_named(names[i]);
-        if (group == NULL || group->ring == NULL) {
+        if (group == nullptr || group->ring == nullptr) {
             (void)expect_reply(RF_WIRE_MATCH, RF_WIRE_NOT_FOUND, i);
             continue;
         }
         const struct rf_slice payload = expect_reply(RF_WIRE_MATCH, RF_WIRE_OK, i);
-        assert_int_equal(rf_wire_match_reply_decode(payload.data, payload.size, &reply, NULL), 0);
+        assert_int_equal(rf_wire_match_reply_decode(payload.data, payload.size, &reply, nullptr),
+                         0);
         assert_owner(&reply.owner, owner_named(names[i], keys[i]));
     }
     expect_no_more();
@@ -436,7 +437,7 @@ static void binary_match_many_answers_keys_in_their_order(void **state)
     converse_whole();
     struct rf_wire_owners_reply reply;
     const struct rf_slice payload = only_reply(RF_WIRE_OK);
-    assert_int_equal(rf_wire_owners_reply_decode(payload.data, payload.size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_owners_reply_decode(payload.data, payload.size, &reply, nullptr), 0);
     assert_int_equal(reply.count, RF_WIRE_KEYS_MAX);
     for (int i = 0; i < RF_WIRE_KEYS_MAX; i++) {
         char key[16];
@@ -457,7 +458,7 @@ static void binary_owners_are_distinct_and_begin_with_the_owner(void **state)
     struct rf_wire_owners_reply reply;
     struct rf_wire_owner owners[SAMPLE_WEB_COUNT];
     const struct rf_slice payload = only_reply(RF_WIRE_OK);
-    assert_int_equal(rf_wire_owners_reply_decode(payload.data, payload.size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_owners_reply_decode(payload.data, payload.size, &reply, nullptr), 0);
     assert_int_equal(reply.count, SAMPLE_WEB_COUNT); /* all there are */
     for (int i = 0; i < SAMPLE_WEB_COUNT; i++) {
         assert_true(rf_wire_owners_next(&reply.owners, &owners[i]));
@@ -484,7 +485,8 @@ static void binary_members_come_in_pages_and_all_of_them(void **state)
         struct rf_wire_member member;
         const struct rf_slice payload = only_reply(RF_WIRE_OK);
         assert_true(payload.size + RF_WIRE_HEADER_SIZE <= RF_WIRE_PAGE_SIZE_MAX);
-        assert_int_equal(rf_wire_members_reply_decode(payload.data, payload.size, &reply, NULL), 0);
+        assert_int_equal(rf_wire_members_reply_decode(payload.data, payload.size, &reply, nullptr),
+                         0);
         assert_int_equal(reply.version, group->version);
         assert_int_equal(reply.digest, group->digest);
         while (rf_wire_members_next(&reply.members, &member)) {
@@ -513,7 +515,7 @@ static void binary_groups_say_what_each_holds(void **state)
     struct rf_wire_groups_reply reply;
     struct rf_wire_group group;
     const struct rf_slice payload = only_reply(RF_WIRE_OK);
-    assert_int_equal(rf_wire_groups_reply_decode(payload.data, payload.size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_groups_reply_decode(payload.data, payload.size, &reply, nullptr), 0);
     assert_int_equal(reply.version, catalog->version);
     assert_int_equal(reply.digest, catalog->digest);
     assert_int_equal(reply.count, 3);
@@ -551,7 +553,7 @@ static void binary_info_has_facts_and_counters(void **state)
     struct rf_wire_info entry;
     char digest[17];
     snprintf(digest, sizeof(digest), "%016llx", (unsigned long long)catalog->digest);
-    assert_int_equal(rf_wire_info_reply_decode(payload.data, payload.size, &reply, NULL), 0);
+    assert_int_equal(rf_wire_info_reply_decode(payload.data, payload.size, &reply, nullptr), 0);
     const char *const texts[][2] = {{"program_version", "1.2.3"}, {"digest", digest},
                                     {"engine", "epoll"},          {"engine_reason", "asked for"},
                                     {"placement", "v2"},          {"node", "node-1"}};
@@ -606,9 +608,9 @@ static struct rf_wire_watch_reply first_page(void)
     assert_int_equal(result.written, RF_WIRE_HEADER_SIZE + header.payload_size);
     assert_int_equal(header.op, RF_WIRE_WATCH);
     assert_int_equal(header.request_id, watch_id);
-    assert_int_equal(
-        rf_wire_watch_reply_decode(page + RF_WIRE_HEADER_SIZE, header.payload_size, &reply, NULL),
-        0);
+    assert_int_equal(rf_wire_watch_reply_decode(page + RF_WIRE_HEADER_SIZE, header.payload_size,
+                                                &reply, nullptr),
+                     0);
     return reply;
 }
 
@@ -795,7 +797,7 @@ static void binary_count_over_its_limit_is_refused_and_the_connection_goes_on(vo
     for (size_t i = 0; i + 1 < size && changed_count == 0; i++) {
         uint16_t before = rf_load_le16(payload + i);
         rf_store_le16(payload + i, RF_WIRE_OWNERS_MAX + 1);
-        if (rf_wire_owners_request_decode(payload, size, &request, NULL) == RF_ELIMIT) {
+        if (rf_wire_owners_request_decode(payload, size, &request, nullptr) == RF_ELIMIT) {
             changed_count++;
         } else {
             rf_store_le16(payload + i, before);
@@ -832,7 +834,7 @@ static void binary_other_protocol_is_closed_without_a_word(void **state)
 static void detect_decides_as_soon_as_bytes_allow(void **state)
 {
     (void)state;
-    const struct rf_protocol *protocol = NULL;
+    const struct rf_protocol *protocol = nullptr;
     for (size_t size = 0; size < RF_WIRE_PREFACE_SIZE; size++) {
         assert_false(rf_detect(rf_wire_preface, size, &protocol));
     }

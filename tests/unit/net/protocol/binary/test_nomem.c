@@ -29,13 +29,13 @@ static size_t make_requests(uint8_t *out, size_t room)
 /* Returns whether the allocation with that number was asked for, and failed. */
 static bool watch_with_failing(const struct rf_catalog *catalog, size_t number)
 {
-    struct rf_server_counters counters = {0};
-    const struct rf_info_source info = {0};
+    struct rf_server_counters counters = {};
+    const struct rf_info_source info = {};
     struct rf_watches watches;
     rf_watches_init(&watches, &counters);
     const struct rf_service_context context = {
         .catalog = catalog, .info = &info, .counters = &counters, .watches = &watches};
-    struct rf_peer peer = {0};
+    struct rf_peer peer = {};
     struct rf_protocol_result result;
     uint8_t in[256];
     uint8_t out[4096];
@@ -78,5 +78,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(binary_watch_without_memory_is_refused_and_the_connection_goes_on),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

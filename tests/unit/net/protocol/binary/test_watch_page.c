@@ -50,9 +50,9 @@ static struct watcher watcher;
 static int start(void **state)
 {
     (void)state;
-    catalog = NULL;
+    catalog = nullptr;
     memset(&watcher, 0, sizeof(watcher));
-    return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL);
+    return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr);
 }
 
 static int tear_down(void **state)
@@ -70,10 +70,10 @@ static void id_of(int number, char id[ID_SIZE + 1])
 
 static int number_of(struct rf_slice id)
 {
-    char text[ID_SIZE + 1] = {0};
+    char text[ID_SIZE + 1] = {};
     assert_int_equal(id.size, ID_SIZE);
     memcpy(text, id.data, id.size);
-    return (int)strtol(text + 1, NULL, 10);
+    return (int)strtol(text + 1, nullptr, 10);
 }
 
 static void put(int number, uint32_t replicas, enum rf_member_state state)
@@ -86,7 +86,7 @@ static void put(int number, uint32_t replicas, enum rf_member_state state)
                                      .weight = replicas,
                                      .has_weight = true,
                                      .state = state};
-    assert_true(rf_member_table_put(table, &member, NULL) >= 0);
+    assert_true(rf_member_table_put(table, &member, nullptr) >= 0);
 }
 
 static void forget(int number)
@@ -98,9 +98,9 @@ static void forget(int number)
 
 static void commit(void)
 {
-    struct rf_catalog *next = NULL;
-    assert_int_equal(rf_member_table_commit(table, &next, NULL), 0);
-    if (next != NULL) {
+    struct rf_catalog *next = nullptr;
+    assert_int_equal(rf_member_table_commit(table, &next, nullptr), 0);
+    if (next != nullptr) {
         rf_catalog_free(catalog);
         catalog = next;
     }
@@ -138,7 +138,7 @@ static void assert_told_everything(void)
     static struct told truth;
     memset(&truth, 0, sizeof(truth));
     const struct rf_group *group = group_now();
-    for (size_t i = 0; group != NULL && i < group->members_count; i++) {
+    for (size_t i = 0; group != nullptr && i < group->members_count; i++) {
         const struct rf_member *member = rf_group_member_at(group, i);
         int number = number_of(rf_slice_text(member->id));
         truth.is_known[number] = true;
@@ -150,8 +150,8 @@ static void assert_told_everything(void)
         assert_int_equal(watcher.told.replicas[i], truth.replicas[i]);
         assert_int_equal(watcher.told.state[i], truth.state[i]);
     }
-    assert_int_equal(watcher.head.version, group == NULL ? catalog->version : group->version);
-    assert_true(watcher.head.digest == (group == NULL ? 0 : group->digest));
+    assert_int_equal(watcher.head.version, group == nullptr ? catalog->version : group->version);
+    assert_true(watcher.head.digest == (group == nullptr ? 0 : group->digest));
     assert_true(watcher.head.digest == digest_of(&watcher.told));
 }
 
@@ -196,9 +196,9 @@ static int take_page(size_t room)
     assert_int_equal(header.status, RF_WIRE_OK);
     assert_int_equal(header.request_id, REQUEST_ID);
     assert_int_equal(header.payload_size, size - RF_WIRE_HEADER_SIZE);
-    assert_int_equal(
-        rf_wire_watch_reply_decode(frame + RF_WIRE_HEADER_SIZE, header.payload_size, &page, NULL),
-        0);
+    assert_int_equal(rf_wire_watch_reply_decode(frame + RF_WIRE_HEADER_SIZE, header.payload_size,
+                                                &page, nullptr),
+                     0);
     assert_int_equal(page.head.instance, INSTANCE);
     assert_int_equal(page.more, watcher.cursor.is_in_progress);
     apply(&page);
@@ -406,5 +406,5 @@ int main(void)
         WATCH_TEST(whole_update_begins_again_if_its_end_cannot_be_told),
         WATCH_TEST(update_ends_though_the_group_changes_before_each_page),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -35,7 +35,7 @@ static void gossip_that_joins_is_known_by_its_first_bytes(void **state)
         const struct vector *vector = vectors_find(cases[i].name);
         assert_int_equal(rf_gossip_first(vector->data, 1), RF_GOSSIP_FIRST_MORE);
         assert_int_equal(rf_gossip_first(vector->data, RF_GOSSIP_FIRST_SIZE_MAX), cases[i].kind);
-        const struct rf_protocol *protocol = NULL;
+        const struct rf_protocol *protocol = nullptr;
         assert_false(rf_detect(vector->data, 1, &protocol));
         assert_null(protocol);
         assert_true(rf_detect(vector->data, RF_DETECT_SIZE_MAX, &protocol));
@@ -74,8 +74,8 @@ static void gossip_is_answered_with_the_right_address(void **state)
     assert_refused("10.0.0.1:7370",
                    "this is the address for clients of a registry; its gossip address is "
                    "10.0.0.1:7370");
-    assert_refused(NULL, "this is the address for clients of a registry; its gossip address is "
-                         "that of its option -bind");
+    assert_refused(nullptr, "this is the address for clients of a registry; its gossip address is "
+                            "that of its option -bind");
 }
 
 int main(void)
@@ -85,5 +85,5 @@ int main(void)
         cmocka_unit_test(gossip_is_not_what_other_protocols_begin_with),
         cmocka_unit_test(gossip_is_answered_with_the_right_address),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -61,8 +61,8 @@ static size_t after_ms(uint64_t ms)
     context.now_ns += ms * RF_MS;
     do {
         rf_watches_scan(&watches, context.catalog, context.now_ns);
-        if (rf_watches_take(&watches) != NULL) {
-            rf_http2_protocol.notify(&peer, &context, NULL, 0, &result);
+        if (rf_watches_take(&watches) != nullptr) {
+            rf_http2_protocol.notify(&peer, &context, nullptr, 0, &result);
         }
         if (result.deadline_ns != 0 && result.deadline_ns <= context.now_ns) {
             count += feed("", 0);
@@ -217,5 +217,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_watch_counts_its_whole_stream_but_no_spare_buffer_space,
                                         set_up, tear_down),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -40,11 +40,11 @@ static void ignore(void *context, struct rf_client_state *client_state)
 
 static void await_body(struct rf_encoder_client *client, int fd, struct rf_body_wait *wait)
 {
-    while (wait->client != NULL) {
+    while (wait->client != nullptr) {
         eventfd_t count;
         assert_int_equal(poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, TIMEOUT_MS), 1);
         assert_int_equal(eventfd_read(fd, &count), 0);
-        rf_encoder_collect(client, ignore, NULL);
+        rf_encoder_collect(client, ignore, nullptr);
     }
     assert_int_equal(wait->body->phase, RF_BODY_COMPLETE);
     rf_body_wait_end(wait);
@@ -61,8 +61,8 @@ static void a_list_of_all_groups_delays_neither_a_group_nor_the_metrics(void **s
     static struct rf_server_counters counters;
     struct rf_catalog *catalog = sample_catalog();
     rf_publisher_init(&publisher, &catalog->published);
-    struct rf_encoder *encoder = NULL;
-    assert_int_equal(rf_encoder_start(&publisher, 1, 1 << 20, &encoder, NULL), 0);
+    struct rf_encoder *encoder = nullptr;
+    assert_int_equal(rf_encoder_start(&publisher, 1, 1 << 20, &encoder, nullptr), 0);
     const int fd = eventfd(0, EFD_CLOEXEC);
     struct rf_encoder_client client;
     rf_encoder_add_client(encoder, &client, fd);
@@ -73,10 +73,10 @@ static void a_list_of_all_groups_delays_neither_a_group_nor_the_metrics(void **s
     struct rf_body_wait slow;
     struct rf_body_wait quick;
     (void)pthread_mutex_lock(&gate);
-    (void)rf_encoder_get(&context, &targets, &all, NULL, &slow);
-    (void)rf_encoder_get(&context, &members, &one, NULL, &quick);
+    (void)rf_encoder_get(&context, &targets, &all, nullptr, &slow);
+    (void)rf_encoder_get(&context, &members, &one, nullptr, &quick);
     await_body(&client, fd, &quick);
-    (void)rf_encoder_get(&context, &metrics, &all, NULL, &quick);
+    (void)rf_encoder_get(&context, &metrics, &all, nullptr, &quick);
     await_body(&client, fd, &quick);
     (void)pthread_mutex_unlock(&gate);
     await_body(&client, fd, &slow);
@@ -92,5 +92,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_list_of_all_groups_delays_neither_a_group_nor_the_metrics),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -23,7 +23,7 @@ static struct rf_catalog *catalog;
 static int set_up(void **state)
 {
     (void)state;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
     for (int i = 0; i < GROUPS * MEMBERS; i++) {
         char id[16];
         char group[16];
@@ -36,9 +36,9 @@ static int set_up(void **state)
                                          .weight = 10,
                                          .has_weight = true,
                                          .meta = meta};
-        assert_true(rf_member_table_put(table, &member, NULL) >= 0);
+        assert_true(rf_member_table_put(table, &member, nullptr) >= 0);
     }
-    return rf_member_table_commit(table, &catalog, NULL);
+    return rf_member_table_commit(table, &catalog, nullptr);
 }
 
 static int tear_down(void **state)
@@ -66,7 +66,7 @@ static int spread(struct rf_balancers *balancers, size_t group, int count)
 static void unused_groups_are_dropped_before_the_memory_is_full(void **state)
 {
     (void)state;
-    struct rf_balancers balancers = {0};
+    struct rf_balancers balancers = {};
     const uint64_t idle_ns = RF_BALANCERS_IDLE_S * RF_S;
     const struct rf_group *used = rf_catalog_group_at(catalog, 0);
     for (size_t group = 0; group < 3; group++) {
@@ -82,7 +82,7 @@ static void unused_groups_are_dropped_before_the_memory_is_full(void **state)
 static void only_the_least_recently_used_groups_lose_their_counts(void **state)
 {
     (void)state;
-    struct rf_balancers balancers = {0};
+    struct rf_balancers balancers = {};
     for (size_t group = 0; group < GROUPS; group++) {
         assert_true(spread(&balancers, group, 100) > 0);
         assert_true(spread(&balancers, 0, 10) > 0);
@@ -112,7 +112,7 @@ static void a_full_memory_keeps_lookups_cheap_and_still_spreads_a_hot_key(void *
     for (size_t zone = 0; zone < 2; zone++) {
         const struct rf_match_options options = {.zone = rf_slice_text(zones[zone]),
                                                  .spread = true};
-        struct rf_balancers balancers = {0};
+        struct rf_balancers balancers = {};
         size_t work = 0;
         int away_count = 0;
         for (int round = 0; round < ROUNDS; round++) {
@@ -135,13 +135,13 @@ static void a_costly_search_for_a_zone_soon_gets_an_index(void **state)
 {
     (void)state;
     enum { SEARCHED_GROUPS = 20, LOOKUPS = 100 };
-    struct rf_balancers balancers = {0};
+    struct rf_balancers balancers = {};
     size_t work = 0;
     for (size_t group = SEARCHED_GROUPS; group < GROUPS; group++) {
         (void)choose(&balancers, group, 7, (struct rf_match_options){.spread = true}, &work);
     }
     assert_null(
-        rf_map_find(&balancers.groups, rf_catalog_group_at(catalog, GROUPS - 1)->name, NULL));
+        rf_map_find(&balancers.groups, rf_catalog_group_at(catalog, GROUPS - 1)->name, nullptr));
     for (size_t group = 0; group < SEARCHED_GROUPS; group++) {
         const struct rf_match_options options = {.zone =
                                                      rf_slice_text(group % 2 ? "small" : "absent")};
@@ -149,7 +149,7 @@ static void a_costly_search_for_a_zone_soon_gets_an_index(void **state)
             (void)choose(&balancers, group, 7, options, &work);
         }
         assert_non_null(
-            rf_map_find(&balancers.groups, rf_catalog_group_at(catalog, group)->name, NULL));
+            rf_map_find(&balancers.groups, rf_catalog_group_at(catalog, group)->name, nullptr));
     }
     rf_balancers_fini(&balancers);
 }
@@ -158,7 +158,7 @@ static void a_group_without_a_balancer_gives_the_same_choices(void **state)
 {
     (void)state;
     static const char *const zones[] = {"", "small", "large", "absent"};
-    struct rf_balancers balancers = {0};
+    struct rf_balancers balancers = {};
     struct rf_random random = {1};
     size_t work = 0;
     for (size_t i = 0; i < 1000; i++) {

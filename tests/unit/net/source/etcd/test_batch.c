@@ -36,15 +36,15 @@ struct rf_etcd_call *rf_etcd_call_start(struct rf_etcd_client *client, enum rf_e
     assert_true(calls_count < CALLS_MAX && timeout_ms >= TIMEOUT_MS / 2);
     const size_t size = protobuf_c_message_pack(request, bytes);
     calls[calls_count++] =
-        (struct call){etcd__txn_request__unpack(NULL, size, bytes), callback, context};
-    return NULL;
+        (struct call){etcd__txn_request__unpack(nullptr, size, bytes), callback, context};
+    return nullptr;
 }
 
 static void on_result(void *result, const void *message, const struct rf_error *failure)
 {
     const Etcd__TxnResponse *response = message;
     assert_int_equal(*(int *)result, PENDING);
-    *(int *)result = failure != NULL ? failure->code : response->succeeded ? 0 : CONFLICT;
+    *(int *)result = failure != nullptr ? failure->code : response->succeeded ? 0 : CONFLICT;
 }
 
 /* Creates a key. With a `size` of 0, it only checks that there is none. */
@@ -101,12 +101,12 @@ static void answer(size_t index)
             {.kind_case = ETCD__OPERATION_RESULT__KIND_RANGE, .range = &reads[i].range}};
         list[response.n_responses++] = &reads[i].result;
     }
-    calls[index].callback(calls[index].context, &response, NULL);
+    calls[index].callback(calls[index].context, &response, nullptr);
 }
 
 static void refuse(size_t index, int code)
 {
-    calls[index].callback(calls[index].context, NULL, &(struct rf_error){code, "refused"});
+    calls[index].callback(calls[index].context, nullptr, &(struct rf_error){code, "refused"});
 }
 
 static int set_up(void **state)
@@ -124,7 +124,7 @@ static int tear_down(void **state)
     (void)state;
     rf_etcd_batcher_fini(&batcher);
     while (calls_count > 0) {
-        etcd__txn_request__free_unpacked(calls[--calls_count].request, NULL);
+        etcd__txn_request__free_unpacked(calls[--calls_count].request, nullptr);
     }
     return 0;
 }
@@ -167,13 +167,13 @@ static void test_batches_shrink_to_the_limit_of_etcd(void **state)
         add(key, key, 1);
     }
     run(1);
-    calls[0].callback(calls[0].context, NULL,
+    calls[0].callback(calls[0].context, nullptr,
                       &(struct rf_error){-EINVAL, "too many operations in txn request"});
     now_ns = rf_clock_ns() + 100 * RF_MS;
     run(3);
     answer(1);
     answer(2);
-    assert_memory_equal(results, (int[20]){0}, 20 * sizeof(int));
+    assert_memory_equal(results, (int[20]){}, 20 * sizeof(int));
     for (uint8_t key = 20; key < 40; key++) {
         add(key, key, 1);
     }
@@ -254,5 +254,5 @@ int main(void)
         TEST(test_a_put_that_may_have_taken_effect_is_not_repeated),
         TEST(test_a_call_that_hangs_delays_other_parts_only_briefly),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -28,16 +28,16 @@ static void expire(const char *id)
 {
     const struct rf_member member = {.id = id, .addr = "10.0.0.1:80", .ttl_s = TTL_S};
     const struct rf_source_group report = {.members = &member, .count = 1};
-    struct rf_group_state saved = {0};
+    struct rf_group_state saved = {};
     assert_true(rf_group_state_apply(&saved, &report, RF_MEMBER_ETCD));
-    assert_true(rf_etcd_hold_restore(&hold, &no_keys, &saved, NULL, now_ns));
+    assert_true(rf_etcd_hold_restore(&hold, &no_keys, &saved, nullptr, now_ns));
     rf_group_state_release(&saved);
 }
 
 static int set_up(void **state)
 {
     (void)state;
-    gaps = (struct rf_etcd_gaps){0};
+    gaps = (struct rf_etcd_gaps){};
     hold = (struct rf_etcd_hold){.changed = on_changed, .gaps = &gaps};
     now_ns = 1000 * RF_S;
     expire("a");
@@ -113,5 +113,5 @@ int main(void)
         TEST(test_a_pause_or_another_silent_expiry_restarts_the_wait),
         TEST(test_a_failing_sample_holds_for_one_wait),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

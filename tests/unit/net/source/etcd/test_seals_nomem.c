@@ -101,7 +101,7 @@ static void on_skipped(void *context, struct rf_slice key, const char *reason)
 {
     (void)context;
     (void)key;
-    if (reason != NULL) {
+    if (reason != nullptr) {
         fail_msg("%s", reason);
     }
 }
@@ -177,7 +177,7 @@ static int apply(struct registry *registry, const struct revision *revision, int
         .create_revision = written,
         .mod_revision = written,
     };
-    return rf_etcd_store_apply(registry->store, &pair, written == 0, NULL);
+    return rf_etcd_store_apply(registry->store, &pair, written == 0, nullptr);
 }
 
 static int list(struct registry *registry)
@@ -189,7 +189,7 @@ static int list(struct registry *registry)
     }
     if (code == 0) {
         rf_etcd_seals_begin_list(registry->seals);
-        code = rf_etcd_store_commit(registry->store, head, NULL);
+        code = rf_etcd_store_commit(registry->store, head, nullptr);
     }
     registry->revision = code == 0 ? head : 0;
     return code;
@@ -204,7 +204,7 @@ static void turn(struct registry *registry, uint64_t count)
     for (; count > 0 && registry->revision != 0 && registry->revision < head; count--) {
         const struct revision *next = &history[++registry->revision];
         if (apply(registry, next, next->changed) < 0 ||
-            rf_etcd_store_commit(registry->store, registry->revision, NULL) < 0) {
+            rf_etcd_store_commit(registry->store, registry->revision, nullptr) < 0) {
             registry->revision = 0;
         }
     }
@@ -440,5 +440,5 @@ int main(void)
         cmocka_unit_test_setup(test_the_store_has_a_limit, set_up),
         cmocka_unit_test(test_random_faults),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -64,14 +64,14 @@ static bool rig_put(struct rf_kubernetes_context *context, const struct rf_sourc
         rig.failing_puts--;
         return false;
     }
-    struct rig_group *known = rf_map_get(&rig.groups, sizeof(*known), report->name, NULL);
-    if (known == NULL || !rf_group_state_apply(&known->state, report, RF_MEMBER_KUBERNETES)) {
+    struct rig_group *known = rf_map_get(&rig.groups, sizeof(*known), report->name, nullptr);
+    if (known == nullptr || !rf_group_state_apply(&known->state, report, RF_MEMBER_KUBERNETES)) {
         return false;
     }
     const struct rf_group_state *group = &known->state;
     rig.puts_count++;
     rig.reported_count = report->count + report->removed_count;
-    if (rig.on_put != NULL) {
+    if (rig.on_put != nullptr) {
         rig.on_put(group);
     }
     if (strcmp(report->name, "web.ns") != 0) {
@@ -91,8 +91,8 @@ static bool rig_put(struct rf_kubernetes_context *context, const struct rf_sourc
     if (rf_tree_count(group->members) > 0) {
         const struct rf_member *first = rf_tree_at(group->members, 0);
         (void)snprintf(rig.first, sizeof(rig.first), "%s %s %s", first->addr,
-                       first->placement != NULL ? first->placement : "-",
-                       first->meta != NULL ? first->meta : "-");
+                       first->placement != nullptr ? first->placement : "-",
+                       first->meta != nullptr ? first->meta : "-");
     }
     return true;
 }
@@ -101,14 +101,14 @@ static const struct rf_group_state *rig_find(struct rf_kubernetes_context *conte
                                              const char *group)
 {
     (void)context;
-    const struct rig_group *known = rf_map_find(&rig.groups, group, NULL);
-    return known != NULL ? &known->state : NULL;
+    const struct rig_group *known = rf_map_find(&rig.groups, group, nullptr);
+    return known != nullptr ? &known->state : nullptr;
 }
 
 static void rig_skip(struct rf_kubernetes_context *context, const char *object, const char *reason)
 {
     (void)context;
-    if (reason == NULL) {
+    if (reason == nullptr) {
         return;
     }
     rig.skips_count++;
@@ -165,7 +165,7 @@ static inline void answer(enum rf_reflector_channel channel, const char *page)
 {
     assert_memory_equal(begin(channel), "limit=", strlen("limit="));
     receive(channel, page);
-    end(channel, 200, NULL);
+    end(channel, 200, nullptr);
 }
 
 /* Lists no Services and no custom slices, and leaves their watches open. */
@@ -202,7 +202,7 @@ static inline struct rf_reflector_status status(void)
 
 static inline void assert_has(const char *text, const char *part)
 {
-    if (text == NULL || strstr(text, part) == NULL) {
-        fail_msg("'%s' lacks '%s'", text != NULL ? text : "(none)", part);
+    if (text == nullptr || strstr(text, part) == nullptr) {
+        fail_msg("'%s' lacks '%s'", text != nullptr ? text : "(none)", part);
     }
 }

@@ -123,7 +123,7 @@ static void end_hold(void)
 {
     pass_ms(0);
     if (rf_reflector_is_cancelled(rig.reflector, RF_REFLECTOR_CUSTOM)) {
-        end(RF_REFLECTOR_CUSTOM, 200, NULL);
+        end(RF_REFLECTOR_CUSTOM, 200, nullptr);
         answer(RF_REFLECTOR_CUSTOM, PAGE(1, "", ""));
         (void)begin(RF_REFLECTOR_CUSTOM);
     }
@@ -303,5 +303,5 @@ int main(void)
         TEST(test_a_malformed_endpoint_is_left_out),
         TEST(test_an_annotation_may_contain_any_character),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -20,11 +20,11 @@ static void record_ring(const struct rf_group_state *group)
     rf_member_table_mark(table);
     RF_TREE_EACH(struct rf_member, reported, group->members) {
         struct rf_member member = *reported;
-        member.output = NULL;
-        assert_true(rf_member_table_put(table, &member, NULL) >= 0);
+        member.output = nullptr;
+        assert_true(rf_member_table_put(table, &member, nullptr) >= 0);
     }
     (void)rf_member_table_sweep(table);
-    assert_true(rf_member_table_update_panic(table, NULL, NULL));
+    assert_true(rf_member_table_update_panic(table, nullptr, nullptr));
 
     json_t *ring = json_array();
     json_object_clear(last);
@@ -44,7 +44,7 @@ static void record_ring(const struct rf_group_state *group)
 /* The recordings have no Services, so their slices must not claim to have their labels from one. */
 static char *without_controller(char *text)
 {
-    for (char *at = text; (at = strstr(at, "endpointslice-controller")) != NULL;) {
+    for (char *at = text; (at = strstr(at, "endpointslice-controller")) != nullptr;) {
         *at = 'x';
     }
     return text;
@@ -54,9 +54,9 @@ static char *without_controller(char *text)
 static void list(FILE *file)
 {
     json_t *items = json_array();
-    json_t *page = NULL;
-    for (unsigned ms; page == NULL && fscanf(file, "%u\t", &ms) == 1;) {
-        json_t *event = json_loadf(file, JSON_DISABLE_EOF_CHECK, NULL);
+    json_t *page = nullptr;
+    for (unsigned ms; page == nullptr && fscanf(file, "%u\t", &ms) == 1;) {
+        json_t *event = json_loadf(file, JSON_DISABLE_EOF_CHECK, nullptr);
         json_t *object = json_object_get(event, "object");
         if (strcmp(rf_kubernetes_text(event, "type"), "BOOKMARK") == 0) {
             page = json_pack("{sssOso}", "kind", "EndpointSliceList", "metadata",
@@ -74,7 +74,7 @@ static void list(FILE *file)
 
 static void watch(FILE *file)
 {
-    char *line = NULL;
+    char *line = nullptr;
     size_t capacity = 0;
     const uint64_t start_ns = rig.now_ns;
     for (unsigned ms; fscanf(file, "%u\t", &ms) == 1 && getline(&line, &capacity, file) > 0;) {
@@ -88,7 +88,7 @@ static void watch(FILE *file)
 
 static void check_changes(FILE *file, const json_t *expected)
 {
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
     json_t *actual =
         json_pack("{soso}", "rings", rings = json_array(), "last", last = json_object());
     rig.on_put = record_ring;
@@ -111,7 +111,7 @@ static void check_error(FILE *file)
     list_and_watch(PAGE(1, "", SLICE("s", 1, POD("a"))));
     watch(file);
     assert_true(rf_reflector_is_cancelled(rig.reflector, DATA));
-    end(DATA, 200, NULL);
+    end(DATA, 200, nullptr);
     assert_string_equal(begin(DATA), "limit=32");
     assert_string_equal(rig.web, "a");
 }
@@ -119,16 +119,16 @@ static void check_error(FILE *file)
 static void test_every_recording(void **state)
 {
     (void)state;
-    json_t *expected = json_load_file(DIRECTORY "expected.json", 0, NULL);
+    json_t *expected = json_load_file(DIRECTORY "expected.json", 0, nullptr);
     glob_t found;
-    assert_int_equal(glob(DIRECTORY "*.tsv", 0, NULL, &found), 0);
+    assert_int_equal(glob(DIRECTORY "*.tsv", 0, nullptr, &found), 0);
     size_t errors_count = 0;
     for (size_t i = 0; i < found.gl_pathc; i++) {
         const char *name = found.gl_pathv[i] + strlen(DIRECTORY);
         print_message("%s\n", name);
         FILE *file = fopen(found.gl_pathv[i], "r");
         assert_non_null(file);
-        rig_init(NULL);
+        rig_init(nullptr);
         if (strncmp(name, "error-", strlen("error-")) == 0) {
             errors_count++;
             check_error(file);
@@ -146,5 +146,5 @@ static void test_every_recording(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_every_recording)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -47,7 +47,7 @@ static void test_a_list_that_fails_half_way_changes_nothing(void **state)
     end(DATA, 200, "reset");
     answer(DATA, PAGE(7, ",'continue':'a'", SLICE("t", 6, POD("b"))));
     (void)begin(DATA);
-    end(DATA, 410, NULL);
+    end(DATA, 410, nullptr);
     assert_string_equal(rig.web, "a");
     answer(DATA, ONE_POD);
     assert_null(strstr(rig.request.path, "continue"));
@@ -60,7 +60,7 @@ static void test_a_list_removes_what_the_watch_has_missed(void **state)
     (void)state;
     list_and_watch(ONE_POD);
     receive(DATA, GONE);
-    end(DATA, 200, NULL);
+    end(DATA, 200, nullptr);
     assert_null(status().failure);
     list_and_watch(PAGE(9, "", ""));
     assert_string_equal(rig.web, "a"); /* the list may have met a reshuffle */
@@ -84,7 +84,7 @@ static void test_a_watch_resumes_from_its_bookmark_but_not_at_once(void **state)
     list_and_watch(ONE_POD);
     const uint64_t began_ns = rig.now_ns;
     receive(DATA, EVENT("BOOKMARK", "{'metadata':{'resourceVersion':'77'}}"));
-    end(DATA, 200, NULL);
+    end(DATA, 200, nullptr);
     assert_string_equal(begin(DATA), WATCH_FROM "77");
     assert_int_equal(rig.now_ns, began_ns + RF_S);
 }
@@ -99,7 +99,7 @@ static void test_only_a_probe_confirms(void **state)
     assert_int_equal(rig.now_ns, listed_ns + 10 * RF_S);
     pass_ms(rig.request.timeout_ms);
     end(PROBE, 0, "timed out");
-    end(DATA, 200, NULL);
+    end(DATA, 200, nullptr);
     assert_string_equal(begin(DATA), WATCH_FROM "5");
     assert_int_equal(status().confirmed_ns, listed_ns);
     assert_string_equal(status().failure, "timed out");
@@ -117,7 +117,7 @@ static void test_a_probe_does_not_confirm_for_a_broken_watch(void **state)
     (void)begin(PROBE);
     end(DATA, 200, "reset");
     receive(PROBE, ONE_POD);
-    end(PROBE, 200, NULL);
+    end(PROBE, 200, nullptr);
     assert_int_equal(status().confirmed_ns, listed_ns);
 }
 
@@ -126,7 +126,7 @@ static void test_an_open_watch_outlives_its_token(void **state)
     (void)state;
     list_and_watch(ONE_POD);
     (void)begin(PROBE);
-    end(PROBE, 401, NULL);
+    end(PROBE, 401, nullptr);
     assert_has(status().failure, "status 401");
     receive(DATA, EVENT("ADDED", SLICE("t", 6, POD("b"))));
     assert_string_equal(rig.web, "a b");
@@ -140,13 +140,13 @@ static void test_a_version_that_falls_causes_a_list(void **state)
     (void)begin(PROBE);
     receive(DATA, EVENT("ADDED", SLICE("t", 6, POD("b"))));
     receive(PROBE, PAGE(5, "", ""));
-    end(PROBE, 200, NULL);
+    end(PROBE, 200, nullptr);
     assert_false(rf_reflector_is_cancelled(rig.reflector, DATA)); /* the event has overtaken it */
     answer(PROBE, PAGE(5, "", ""));
     assert_true(rf_reflector_is_cancelled(rig.reflector, DATA));
     assert_true(rf_reflector_is_cancelled(rig.reflector, RF_REFLECTOR_SERVICES));
     assert_true(rf_reflector_is_cancelled(rig.reflector, RF_REFLECTOR_CUSTOM));
-    end(DATA, 200, NULL);
+    end(DATA, 200, nullptr);
     answer(DATA, PAGE(3, "", ""));
     assert_string_equal(begin(DATA), WATCH_FROM "3");
 }
@@ -157,7 +157,7 @@ static void test_no_status_is_fatal_and_retries_back_off(void **state)
     list_and_watch(ONE_POD);
     uint64_t limit_ms = 200;
     for (int code = 201; code < 600; code++) {
-        end(DATA, code, NULL);
+        end(DATA, code, nullptr);
         const uint64_t failed_ns = rig.now_ns;
         assert_string_equal(begin(DATA), "limit=32");
         assert_uint_in_range((rig.now_ns - failed_ns) / RF_MS, limit_ms / 2, limit_ms);
@@ -166,7 +166,7 @@ static void test_no_status_is_fatal_and_retries_back_off(void **state)
     }
     assert_string_equal(rig.web, "a");
     receive(DATA, ONE_POD);
-    end(DATA, 200, NULL);
+    end(DATA, 200, nullptr);
     assert_null(status().failure);
 }
 
@@ -176,7 +176,7 @@ static void test_lists_that_succeed_do_not_reset_the_backoff(void **state)
     for (int i = 0; i < 10; i++) {
         list_and_watch(ONE_POD);
         receive(DATA, GONE);
-        end(DATA, 200, NULL);
+        end(DATA, 200, nullptr);
     }
     assert_true(rig.now_ns > 15 * RF_S);
     assert_has(status().failure, "status 410");
@@ -208,7 +208,7 @@ static void test_a_broken_event_causes_a_list(void **state)
     for (size_t i = 0; i < sizeof(events) / sizeof(events[0]); i++) {
         list_and_watch(ONE_POD);
         receive(DATA, events[i]);
-        end(DATA, 200, NULL);
+        end(DATA, 200, nullptr);
         assert_has(status().failure, "watch event");
     }
 }
@@ -221,7 +221,7 @@ static size_t bytes_until_cancelled(void)
     for (; !rf_reflector_is_cancelled(rig.reflector, DATA); size += sizeof(spaces)) {
         rf_reflector_receive(rig.reflector, DATA, rf_slice(spaces, sizeof(spaces)), rig.now_ns);
     }
-    end(DATA, 200, NULL);
+    end(DATA, 200, nullptr);
     return size - sizeof(spaces);
 }
 
@@ -234,7 +234,7 @@ static void test_messages_and_memory_are_bounded(void **state)
     assert_int_equal(bytes_until_cancelled(), RF_REFLECTOR_PAGE_SIZE_MAX);
     assert_has(status().failure, "exceeds 16 MiB");
     rig.context.size_max = 1 << 20;
-    for (int i = 0; i < 10000 && strstr(status().failure, "more than 1 MiB") == NULL; i++) {
+    for (int i = 0; i < 10000 && strstr(status().failure, "more than 1 MiB") == nullptr; i++) {
         answer(DATA, PAGE(7, ",'continue':'a'", SLICE("t", 6, POD("b"))));
     }
     assert_has(status().failure, "more than 1 MiB");
@@ -244,7 +244,7 @@ static void test_messages_and_memory_are_bounded(void **state)
 static void test_a_list_has_an_end(void **state)
 {
     (void)state;
-    for (int i = 0; i < 20000 && status().failure == NULL; i++) {
+    for (int i = 0; i < 20000 && status().failure == nullptr; i++) {
         answer(DATA, PAGE(7, ",'continue':'a'", ""));
     }
     assert_has(status().failure, "pages");
@@ -260,7 +260,7 @@ static void test_a_put_that_fails_is_repeated(void **state)
     receive(DATA, EVENT("DELETED", SLICE("s", 6, "")));
     rig.failing_puts = 1;
     pass_ms(RF_KUBERNETES_HOLD_MS);
-    end(DATA, 200, NULL);
+    end(DATA, 200, nullptr);
     assert_string_equal(rig.web, "a");
     answer(DATA, PAGE(7, "", ""));
     assert_string_equal(rig.web, "-");
@@ -287,5 +287,5 @@ int main(void)
         TEST(test_a_list_has_an_end),
         TEST(test_a_put_that_fails_is_repeated),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

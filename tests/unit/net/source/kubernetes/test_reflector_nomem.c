@@ -14,11 +14,11 @@ static void test_it_recovers_from_each_failed_allocation(void **state)
         if (status().has_listed) {
             (void)begin(DATA);
             receive(DATA, EVENT("ADDED", SECOND));
-            end(DATA, 200, NULL);
+            end(DATA, 200, nullptr);
         }
         left = failing_alloc_in;
         failing_alloc_in = 0;
-        if (status().failure != NULL) {
+        if (status().failure != nullptr) {
             assert_has(status().failure, "out of memory");
             answer(DATA, PAGE(6, "", SLICE("s", 5, POD("a")) "," SECOND));
         }
@@ -31,5 +31,5 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_it_recovers_from_each_failed_allocation)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

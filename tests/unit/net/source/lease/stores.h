@@ -106,7 +106,7 @@ static int embedded_write(int at, const struct rf_lease_request *request, bool *
         rf_leases_refused(embedded[at], request);
         return 0;
     }
-    if (request->op == RF_LEASE_PUT && request->lease.token != NULL) {
+    if (request->op == RF_LEASE_PUT && request->lease.token != nullptr) {
         const struct rf_lease_usage usage = rf_leases_usage(embedded[at], request);
         if (rf_lease_check_quota(&usage, request->lease.token, quota, &err) < 0) {
             return err.code;
@@ -114,14 +114,15 @@ static int embedded_write(int at, const struct rf_lease_request *request, bool *
     }
     struct rf_lease_result result;
     uint64_t version;
-    const int code = rf_leases_write(embedded[at], request, NULL, NULL, &result, &version, &err);
+    const int code =
+        rf_leases_write(embedded[at], request, nullptr, nullptr, &result, &version, &err);
     *ret_is_changed = result.is_changed;
     return code;
 }
 
 static void embedded_revoke(int at, const char *token)
 {
-    (void)rf_leases_revoke(embedded[at], &(size_t){0}, has_token, (char *)token);
+    (void)rf_leases_revoke(embedded[at], &(size_t){}, has_token, (char *)token);
 }
 
 static void embedded_visit_checks(int at, rf_leases_visit_check *visit, void *context)
@@ -138,7 +139,7 @@ static void embedded_report(int at, const struct rf_lease *lease,
 static struct rf_member embedded_find(int at, const char *id)
 {
     struct rf_lease_view view;
-    return rf_leases_find(embedded[at], "web", id, &view) ? view.member : (struct rf_member){0};
+    return rf_leases_find(embedded[at], "web", id, &view) ? view.member : (struct rf_member){};
 }
 
 static const struct store embedded_store = {embedded_open,   embedded_close,  embedded_settle,
@@ -185,7 +186,7 @@ static int on_committed(void *context, const struct rf_etcd_group *group, int64_
 static void on_skipped(void *context, struct rf_slice key, const char *reason)
 {
     (void)context, (void)key;
-    if (reason != NULL) {
+    if (reason != nullptr) {
         fail_msg("a registry has written an invalid key: %s", reason);
     }
 }
@@ -206,7 +207,7 @@ static void etcd_open(void)
 {
     memset(&etcd, 0, sizeof(etcd));
     etcd.keys = rf_etcd_store_new(&(struct rf_etcd_store_config){
-        "regfast/", SIZE_MAX, NULL, on_changed, on_committed, .skipped = on_skipped});
+        "regfast/", SIZE_MAX, nullptr, on_changed, on_committed, .skipped = on_skipped});
     etcd.seals = rf_etcd_seals_new(
         &(struct rf_etcd_seals_config){.publish = on_published, .highest_token = no_fencing_token});
     for (int at = 0; at < REGISTRIES_COUNT; at++) {
@@ -234,14 +235,15 @@ static void apply_step(const struct rf_etcd_plan *plan, enum rf_etcd_kind kind, 
 {
     const struct rf_etcd_step *step = &plan->steps[kind];
     char key[RF_ETCD_KEY_SIZE];
-    char *text = step->action == RF_ETCD_PUT ? rf_etcd_value_format(kind, &step->value) : NULL;
+    char *text = step->action == RF_ETCD_PUT ? rf_etcd_value_format(kind, &step->value) : nullptr;
     Etcd__KeyValue pair = ETCD__KEY_VALUE__INIT;
     pair.key = rf_etcd_bytes(rf_etcd_key_format("regfast/", kind, plan->group, plan->id, key));
-    pair.value = rf_etcd_bytes(rf_slice_text(text != NULL ? text : ""));
+    pair.value = rf_etcd_bytes(rf_slice_text(text != nullptr ? text : ""));
     pair.lease = lease;
     pair.mod_revision = rf_etcd_store_revision(etcd.keys) + 1;
-    pair.create_revision = step->before != NULL ? step->before->create_revision : pair.mod_revision;
-    assert_int_equal(rf_etcd_store_apply(etcd.keys, &pair, text == NULL, &err), 0);
+    pair.create_revision =
+        step->before != nullptr ? step->before->create_revision : pair.mod_revision;
+    assert_int_equal(rf_etcd_store_apply(etcd.keys, &pair, text == nullptr, &err), 0);
     free(text);
 }
 
@@ -265,7 +267,7 @@ static bool execute(const struct rf_etcd_plan *plan)
     /* The plan borrows from the keys that it replaces. */
     const struct rf_etcd_group *group = rf_etcd_store_group(etcd.keys, plan->group);
     struct rf_etcd_keys old =
-        rf_etcd_keys_retain(group != NULL ? &group->keys : &(struct rf_etcd_keys){0});
+        rf_etcd_keys_retain(group != nullptr ? &group->keys : &(struct rf_etcd_keys){});
     for (int kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
         const int64_t lease = plan->steps[kind].lease;
         if (plan->steps[kind].action >= RF_ETCD_PUT) {
@@ -285,10 +287,10 @@ static bool expire_key(void)
     RF_TREE_EACH(struct rf_etcd_group, group, rf_etcd_store_groups(etcd.keys)) {
         for (int kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
             RF_TREE_EACH(struct rf_etcd_entry, key, group->keys.trees[kind]) {
-                const struct etcd_lease *lease = key->lease != 0 ? etcd_lease(key->lease) : NULL;
-                if (lease != NULL && now.now_ns >= lease->renewed_ns + lease->ttl_s * RF_S) {
+                const struct etcd_lease *lease = key->lease != 0 ? etcd_lease(key->lease) : nullptr;
+                if (lease != nullptr && now.now_ns >= lease->renewed_ns + lease->ttl_s * RF_S) {
                     struct rf_etcd_plan plan = new_plan(key->group, key->id);
-                    rf_etcd_plan_set(&plan, key->kind, NULL, 0);
+                    rf_etcd_plan_set(&plan, key->kind, nullptr, 0);
                     return execute(&plan);
                 }
             }
@@ -304,7 +306,7 @@ static bool run_registry(struct rf_etcd_table *table)
     struct rf_etcd_plan plan = new_plan(RF_ETCD_CHECKERS, table->registry);
     rf_etcd_plan_keep_alive(&plan, RF_ETCD_REGISTRY, PRESENCE_TTL_S);
     bool is_changed = execute(&plan);
-    for (struct rf_etcd_record *due; (due = rf_etcd_table_first(table, RF_ETCD_DUE)) != NULL;) {
+    for (struct rf_etcd_record *due; (due = rf_etcd_table_first(table, RF_ETCD_DUE)) != nullptr;) {
         char output[RF_OUTPUT_SIZE_MAX + 1];
         rf_etcd_table_queue(table, due, RF_ETCD_DUE, false);
         plan = new_plan(due->group, due->id);
@@ -337,7 +339,7 @@ static int etcd_write(int at, const struct rf_lease_request *request, bool *ret_
     struct rf_etcd_plan plan = new_plan("web", request->lease.member.id);
     plan.now_ms += skews_us[at] / 1000;
     struct rf_etcd_instance *instance = rf_etcd_table_instance(&etcd.tables[at], &request->lease);
-    const uint64_t received = instance != NULL ? instance->received_sequence : 0;
+    const uint64_t received = instance != nullptr ? instance->received_sequence : 0;
     int code = 0;
     if (request->op == RF_LEASE_DELETE) {
         rf_etcd_plan_delete(&plan, request);
@@ -346,11 +348,12 @@ static int etcd_write(int at, const struct rf_lease_request *request, bool *ret_
     } else {
         code = rf_etcd_plan_put(&plan, request, received, &err);
     }
-    if (request->op == RF_LEASE_PUT && request->lease.token != NULL && rf_etcd_plan_writes(&plan)) {
+    if (request->op == RF_LEASE_PUT && request->lease.token != nullptr &&
+        rf_etcd_plan_writes(&plan)) {
         const struct rf_etcd_record *record = rf_etcd_table_find(&etcd.tables[at], "web", plan.id);
-        const struct rf_lease_usage usage =
-            rf_lease_usage_of(&etcd.tables[at].accounts, record != NULL ? record->charges : NULL,
-                              plan.known, &request->lease);
+        const struct rf_lease_usage usage = rf_lease_usage_of(
+            &etcd.tables[at].accounts, record != nullptr ? record->charges : nullptr, plan.known,
+            &request->lease);
         if (rf_lease_check_quota(&usage, request->lease.token, quota, &err) < 0) {
             return err.code;
         }
@@ -358,7 +361,7 @@ static int etcd_write(int at, const struct rf_lease_request *request, bool *ret_
     *ret_is_changed = (code == 0 || plan.result.instance != 0) && execute(&plan);
     assert_false(rf_etcd_table_update(&etcd.tables[at], etcd.keys, now.now_ns));
     instance = rf_etcd_table_instance(&etcd.tables[at], &request->lease);
-    if (instance != NULL && plan.result.instance != 0) {
+    if (instance != nullptr && plan.result.instance != 0) {
         instance->received_sequence = request->sequence;
     }
     return code;
@@ -366,7 +369,7 @@ static int etcd_write(int at, const struct rf_lease_request *request, bool *ret_
 
 static void etcd_revoke(int at, const char *token)
 {
-    (void)rf_etcd_table_revoke(&etcd.tables[at], &(size_t){0}, has_token, (char *)token);
+    (void)rf_etcd_table_revoke(&etcd.tables[at], &(size_t){}, has_token, (char *)token);
 }
 
 static void etcd_visit_checks(int at, rf_leases_visit_check *visit, void *context)
@@ -388,7 +391,7 @@ static struct rf_member etcd_find(int at, const char *id)
             return *member;
         }
     }
-    return (struct rf_member){0};
+    return (struct rf_member){};
 }
 
 static const struct store etcd_store = {etcd_open,   etcd_close,        etcd_settle, etcd_write,

@@ -58,7 +58,7 @@ static const struct process *expected_owner(void)
     const struct process *newer = &processes[!is_first_newer];
     const struct process *older = &processes[is_first_newer];
     if (!has_lease(newer)) {
-        return counts(older) ? older : NULL;
+        return counts(older) ? older : nullptr;
     }
     return has_lease(older) && older->is_ready && !newer->is_ready &&
                    strcmp(older->lease.member.addr, newer->lease.member.addr) != 0
@@ -93,9 +93,9 @@ static void supersede(const struct process *successor)
 static void renew(struct process *process)
 {
     struct rf_lease *lease = &process->lease;
-    process->is_ready =
-        lease->check != NULL ? process->is_ready && has_lease(process) : now_s >= process->ready_s;
-    lease->member.is_unhealthy = lease->check == NULL && !process->is_ready;
+    process->is_ready = lease->check != nullptr ? process->is_ready && has_lease(process)
+                                                : now_s >= process->ready_s;
+    lease->member.is_unhealthy = lease->check == nullptr && !process->is_ready;
     lease->member.failure = lease->member.is_unhealthy ? RF_FAILURE_NEVER_PASSED : RF_FAILURE_ERROR;
     supersede(process);
     process->is_superseded = false;
@@ -115,7 +115,7 @@ static void start(struct process *process)
                                                  .weight = 1},
                                 .is_running = true};
     process->lease.member.addr = addresses[below(3)];
-    process->lease.check = below(2) == 0 ? "tcp" : NULL;
+    process->lease.check = below(2) == 0 ? "tcp" : nullptr;
     process->lease.token = tokens[below(2)];
     process->ready_s = now_s + 10 * below(3);
     renew(process);
@@ -138,14 +138,14 @@ static void move(struct process *process)
 {
     renew(process);
     const struct rf_etcd_group *group =
-        store == &etcd_store ? rf_etcd_store_group(etcd.keys, "web") : NULL;
-    const rf_etcd_digest digest = group != NULL ? group->keys.digest : 0;
+        store == &etcd_store ? rf_etcd_store_group(etcd.keys, "web") : nullptr;
+    const rf_etcd_digest digest = group != nullptr ? group->keys.digest : 0;
     process->old = process->lease;
     process->old_sequence = process->sequence;
     process->old_at = process->at;
     process->at = (process->at + 1 + below(2)) % REGISTRIES_COUNT;
     renew(process);
-    assert_true(group == NULL || group->keys.digest == digest);
+    assert_true(group == nullptr || group->keys.digest == digest);
 }
 
 static void disturb(struct process *process)
@@ -213,11 +213,11 @@ static void compare(uint64_t seed)
     const struct process *owner = expected_owner();
     for (int at = 0; at < REGISTRIES_COUNT; at++) {
         const struct rf_member listed = store->find(at, "a");
-        const bool is_running = listed.id != NULL && listed.state == RF_MEMBER_ALIVE;
-        if (is_running != (owner != NULL) ||
-            (owner != NULL && (listed.instance != owner->lease.member.instance ||
-                               listed.weight != owner->lease.member.weight ||
-                               listed.is_unhealthy == owner->is_ready))) {
+        const bool is_running = listed.id != nullptr && listed.state == RF_MEMBER_ALIVE;
+        if (is_running != (owner != nullptr) ||
+            (owner != nullptr && (listed.instance != owner->lease.member.instance ||
+                                  listed.weight != owner->lease.member.weight ||
+                                  listed.is_unhealthy == owner->is_ready))) {
             fail_msg("seed %d, %d s: registry %s wrongly lists instance %d as %s", (int)seed, now_s,
                      names[at], (int)listed.instance, rf_member_reason_name(listed.reason));
         }
@@ -248,7 +248,7 @@ static void run_history(uint64_t seed)
             if (at->is_running && at->wakes_s <= now_s && at->expires_s - now_s <= 2 * TTL_S / 3) {
                 renew(at);
             }
-            if (has_lease(at) && at->lease.check != NULL && !at->is_ready) {
+            if (has_lease(at) && at->lease.check != nullptr && !at->is_ready) {
                 check(at);
             }
         }
@@ -262,7 +262,7 @@ static void histories_match_the_model(void **state)
 {
     store = *state;
     const char *count = getenv("RF_SIM_SEEDS");
-    for (uint64_t seed = 0; seed < (count != NULL ? strtoull(count, NULL, 10) : 40); seed++) {
+    for (uint64_t seed = 0; seed < (count != nullptr ? strtoull(count, nullptr, 10) : 40); seed++) {
         run_history(seed);
     }
 }
@@ -270,8 +270,8 @@ static void histories_match_the_model(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        {"embedded", histories_match_the_model, NULL, NULL, (void *)&embedded_store},
-        {"etcd", histories_match_the_model, NULL, NULL, (void *)&etcd_store},
+        {"embedded", histories_match_the_model, nullptr, nullptr, (void *)&embedded_store},
+        {"etcd", histories_match_the_model, nullptr, nullptr, (void *)&etcd_store},
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -45,7 +45,7 @@ struct step {
 #define REVOKE(name, ...) STEP(REVOKE, .token = (name), .expected = __VA_ARGS__)
 #define WAIT(n, ...) STEP(WAIT, .seconds = (n), .expected = __VA_ARGS__)
 #define KILL_C(...) STEP(KILL, .expected = __VA_ARGS__)
-#define SCENARIO(name, ...) {name, (const struct step[]){__VA_ARGS__, {0}}}
+#define SCENARIO(name, ...) {name, (const struct step[]){__VA_ARGS__, {}}}
 #define OTHER "10.0.0.2:80"
 #define HEALTHY_MEMBER \
     PUT(1, "1 registered never_passed by ABC", .check = true), \
@@ -303,12 +303,12 @@ static void wait_s(uint32_t seconds)
 
 static struct rf_lease_request request_of(const struct step *step)
 {
-    const char *default_addr = step->op != RF_LEASE_DELETE ? "10.0.0.1:80" : NULL;
+    const char *default_addr = step->op != RF_LEASE_DELETE ? "10.0.0.1:80" : nullptr;
     return (struct rf_lease_request){
         .op = step->op,
         .lease = {.member = {.group = "web",
-                             .id = step->id != NULL ? step->id : "a",
-                             .addr = step->addr != NULL ? step->addr : default_addr,
+                             .id = step->id != nullptr ? step->id : "a",
+                             .addr = step->addr != nullptr ? step->addr : default_addr,
                              .instance = step->instance,
                              .ttl_s = step->ttl != 0 ? step->ttl : 10,
                              .weight = step->weight != 0 ? step->weight : RF_REPLICAS_DEFAULT,
@@ -317,7 +317,7 @@ static struct rf_lease_request request_of(const struct step *step)
                              .failure = step->unready   ? RF_FAILURE_NEVER_PASSED
                                         : step->timeout ? RF_FAILURE_TIMEOUT
                                                         : RF_FAILURE_ERROR},
-                  .check = step->check ? "tcp" : NULL,
+                  .check = step->check ? "tcp" : nullptr,
                   .close_grace_s = step->grace,
                   .points = step->weight,
                   .token = step->token},
@@ -364,7 +364,7 @@ static void note_check(void *is_checking, const struct rf_lease *lease,
 
 static void describe(FILE *out, struct rf_member member)
 {
-    if (member.id == NULL) {
+    if (member.id == nullptr) {
         (void)fputs("absent", out);
         return;
     }
@@ -399,7 +399,7 @@ static void run_scenario(void **state)
             answer = perform(step, &request);
         }
         const char *expected =
-            store == &etcd_store && step->etcd != NULL ? step->etcd : step->expected;
+            store == &etcd_store && step->etcd != nullptr ? step->etcd : step->expected;
         for (int at = 0; at < running_count; at++) {
             char actual[256];
             FILE *out = RF_MUST(fmemopen(actual, sizeof(actual), "w"));
@@ -462,7 +462,7 @@ static void a_reconnection_shares_the_listed_lease_at_every_registry(void **stat
 static void a_key_that_a_service_wrote_is_never_changed(void **state)
 {
     (void)state;
-    const struct rf_lease_request request = request_of(&(struct step){0});
+    const struct rf_lease_request request = request_of(&(struct step){});
     struct rf_etcd_plan plan = new_plan("web", "a");
     rf_etcd_plan_set(&plan, RF_ETCD_MEMBER, &(union rf_etcd_value){.lease = request.lease}, 0);
     assert_true(execute(&plan));
@@ -470,7 +470,7 @@ static void a_key_that_a_service_wrote_is_never_changed(void **state)
     assert_int_equal(rf_etcd_plan_put(&plan, &request, 0, &err), -EEXIST);
     rf_etcd_plan_delete(&plan, &request);
     rf_etcd_plan_refused(&plan, &request, 0);
-    rf_etcd_plan_tidy(&plan, &(struct rf_map){0}, &request.lease);
+    rf_etcd_plan_tidy(&plan, &(struct rf_map){}, &request.lease);
     assert_false(rf_etcd_plan_writes(&plan));
 }
 
@@ -539,9 +539,9 @@ int main(void)
             a_pending_revocation_follows_an_instance_that_becomes_the_standby, set_up, tear_down),
     };
     store = &embedded_store;
-    int failed = cmocka_run_group_tests_name("embedded", tests, NULL, NULL);
-    failed += cmocka_run_group_tests(memory, NULL, NULL);
+    int failed = cmocka_run_group_tests_name("embedded", tests, nullptr, nullptr);
+    failed += cmocka_run_group_tests(memory, nullptr, nullptr);
     store = &etcd_store;
-    failed += cmocka_run_group_tests_name("etcd", tests, NULL, NULL);
-    return failed + cmocka_run_group_tests(plans, NULL, NULL);
+    failed += cmocka_run_group_tests_name("etcd", tests, nullptr, nullptr);
+    return failed + cmocka_run_group_tests(plans, nullptr, nullptr);
 }

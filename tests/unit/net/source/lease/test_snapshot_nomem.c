@@ -52,21 +52,21 @@ static int open_registry(struct registry *registry)
     *registry = (struct registry){.shared = {.mutex = PTHREAD_MUTEX_INITIALIZER}};
     registry->shared.catalogs = &publisher;
     return rf_ring_snapshot_open(&registry->snapshot, &registry->shared, dir_fd,
-                                 &(struct rf_leases_config){.name = "r", .run = 1}, NULL);
+                                 &(struct rf_leases_config){.name = "r", .run = 1}, nullptr);
 }
 
 static void close_registry(struct registry *registry)
 {
     rf_ring_snapshot_close(&registry->snapshot);
     rf_leases_free(registry->shared.leases);
-    registry->shared.leases = NULL;
+    registry->shared.leases = nullptr;
 }
 
 static void note_member(void *context, const struct rf_lease_view *view)
 {
     struct members *members = context;
     members->weights[view->member.id[0] - 'a'] = view->member.weight;
-    members->is_crc32[view->member.id[0] - 'a'] = view->member.placement != NULL;
+    members->is_crc32[view->member.id[0] - 'a'] = view->member.placement != nullptr;
 }
 
 /* The readers are closed later, because closing a new one can wait for its thread's pause. */
@@ -76,7 +76,7 @@ static struct members restored(uint64_t *ret_saved_ms)
     struct registry *reader = &readers[count++ % READERS_COUNT];
     close_registry(reader);
     assert_int_equal(open_registry(reader), 0);
-    struct members members = {0};
+    struct members members = {};
     rf_leases_visit(reader->shared.leases, note_member, &members);
     *ret_saved_ms = reader->shared.leases->saved_ms;
     return members;
@@ -108,7 +108,7 @@ static void put(const char *id, uint32_t weight, const char *placement)
                                      .has_weight = true,
                                      .state = weight > 0 ? RF_MEMBER_ALIVE : RF_MEMBER_LEFT,
                                      .ttl_s = 30};
-    assert_true(rf_member_table_put(table, &member, NULL) >= 0);
+    assert_true(rf_member_table_put(table, &member, nullptr) >= 0);
 }
 
 /* As the reconciler thread does, but its allocation number `failing` fails. Returns whether it did.
@@ -116,7 +116,7 @@ static void put(const char *id, uint32_t weight, const char *placement)
 static bool publish(size_t failing)
 {
     struct rf_catalog *catalog;
-    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
     failing_alloc_in = failing;
     struct rf_catalog_diff diff =
         rf_catalog_compare(rf_catalog_of(rf_publisher_current(&publisher)), catalog);
@@ -149,11 +149,11 @@ static int set_up(void **state)
     (void)snprintf(directory, sizeof(directory), "/dev/shm/regfast-test-XXXXXX");
     assert_non_null(mkdtemp(directory));
     dir_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
-    put("a", 1, NULL);
-    put("b", 2, NULL);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
+    put("a", 1, nullptr);
+    put("b", 2, nullptr);
     struct rf_catalog *first;
-    assert_int_equal(rf_member_table_commit(table, &first, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &first, nullptr), 0);
     rf_publisher_init(&publisher, &first->published);
     assert_int_equal(open_registry(&writer), 0);
     rf_ring_snapshot_save(&writer.snapshot);
@@ -179,18 +179,18 @@ static int tear_down(void **state)
 static const struct members steps[STEPS_COUNT] = {
     {.weights = {1, 2}},       {.weights = {3, 2, 4}},
     {.weights = {3, 0, 0, 5}}, {.weights = {3, 6, 7, 5}, .is_crc32 = {true, true, true, true}},
-    {.weights = {3, 0, 0, 5}}, {.weights = {0}},
+    {.weights = {3, 0, 0, 5}}, {.weights = {}},
 };
 
 static void change(size_t step)
 {
     if (step == 1) {
-        put("a", 3, NULL);
-        put("c", 4, NULL);
+        put("a", 3, nullptr);
+        put("c", 4, nullptr);
     } else if (step == 2 || step == 4) {
-        put("b", 0, NULL);
+        put("b", 0, nullptr);
         assert_int_equal(rf_member_table_remove(table, "web", "c"), 1);
-        put("d", 5, NULL);
+        put("d", 5, nullptr);
     } else if (step == 3) { /* crc32 wins the tie; "a" and "d" keep their records */
         put("b", 6, "crc32");
         put("c", 7, "crc32");
@@ -228,7 +228,7 @@ static void a_cut_or_damaged_file_gives_the_last_batch_before_that_place(void **
     size_t count = 0;           /* of the batches before `at` */
     for (size_t at = 0; at < size; at++) {
         count += at == ends[count];
-        const struct members expected = count > 0 ? steps[count - 1] : (struct members){0};
+        const struct members expected = count > 0 ? steps[count - 1] : (struct members){};
         for (int is_cut = 0; is_cut < 2; is_cut++) {
             bytes[at] ^= 1U << at % 8;
             write_file(bytes, is_cut ? at : size);
@@ -256,7 +256,7 @@ static void a_start_without_memory_fails_or_restores_everything(void **state)
         has_failed = failing_alloc_in == 0;
         failing_alloc_in = 0;
         if (code == 0) {
-            struct members members = {0};
+            struct members members = {};
             rf_leases_visit(writer.shared.leases, note_member, &members);
             assert_memory_equal(&members, &steps[3], sizeof(members));
         } else {
@@ -273,7 +273,7 @@ static void changes_that_cannot_be_queued_replace_the_file(void **state)
     uint32_t failing = 1;
     for (bool has_failed = true; has_failed; failing++) {
         const ino_t before = file_status().st_ino;
-        put("c", failing, NULL);
+        put("c", failing, nullptr);
         has_failed = publish(failing);
         await_saved(&(struct members){.weights = {1, 2, failing}});
         assert_int_equal(file_status().st_ino != before, has_failed);
@@ -292,14 +292,14 @@ static void the_queue_is_bounded_while_the_file_waits(void **state)
     atomic_store(&writer.snapshot.is_enabled, false); /* the thread takes nothing, as if stuck */
     for (bool has_overflowed = false; !has_overflowed;) {
         member.instance++;
-        assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+        assert_int_equal(rf_member_table_put(table, &member, nullptr), 1);
         (void)publish(0);
         (void)pthread_mutex_lock(&writer.snapshot.lock);
         has_overflowed = writer.snapshot.needs_all && writer.snapshot.queue.count == 0;
         (void)pthread_mutex_unlock(&writer.snapshot.lock);
         assert_true(member.instance < 100000);
     }
-    put("b", 8, NULL);
+    put("b", 8, nullptr);
     (void)publish(0);
     rf_ring_snapshot_save(&writer.snapshot);
     await_saved(&(struct members){.weights = {9, 8}});
@@ -314,7 +314,7 @@ static void a_stalled_write_delays_no_catalog_and_outlives_its_snapshot(void **s
     for (int i = 0; i < 1000; i++) {
         char id[RF_NAME_SIZE_MAX + 1];
         (void)snprintf(id, sizeof(id), "c%0250d", i);
-        put(id, 3, NULL);
+        put(id, 3, nullptr);
     }
     (void)publish(0);
     const ino_t before = file_status().st_ino;
@@ -351,5 +351,5 @@ int main(void)
         TEST(the_queue_is_bounded_while_the_file_waits),
         TEST(a_stalled_write_delays_no_catalog_and_outlives_its_snapshot),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }
