@@ -10,7 +10,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -140,8 +139,8 @@ struct rf_gossip_config {
  * Validates the settings.
  * Errors: -EINVAL a value is out of range, or two values conflict; the text names the options.
  */
-RF_NODISCARD int rf_gossip_settings_check(const struct rf_gossip_settings *settings,
-                                          enum rf_gossip_profile profile, struct rf_error *err);
+[[nodiscard]] int rf_gossip_settings_check(const struct rf_gossip_settings *settings,
+                                           enum rf_gossip_profile profile, struct rf_error *err);
 
 /* Upper bound on the duration of a graceful leave, in ms; a suitable timeout for
  * rf_gossip_leave. */
@@ -149,10 +148,10 @@ uint32_t rf_gossip_settings_leave_ms(const struct rf_gossip_settings *settings,
                                      enum rf_gossip_profile profile);
 
 /* Validates a name for a local node. Errors: -EINVAL, with the reason. */
-RF_NODISCARD int rf_gossip_name_check(const char *name, struct rf_error *err);
+[[nodiscard]] int rf_gossip_name_check(const char *name, struct rf_error *err);
 
 /* Validates a keyring file. Errors: see disk/keyring_file.h. */
-RF_NODISCARD int rf_gossip_keyring_check(const char *path, struct rf_error *err);
+[[nodiscard]] int rf_gossip_keyring_check(const char *path, struct rf_error *err);
 
 struct rf_gossip; /* opaque */
 
@@ -165,8 +164,8 @@ struct rf_gossip; /* opaque */
  *         file; RF_ELIMIT a limit is exceeded; -EADDRINUSE or another -errno from the sockets;
  *         errors of reading the keyring file (disk/keyring_file.h).
  */
-RF_NODISCARD int rf_gossip_start(const struct rf_gossip_config *config,
-                                 struct rf_gossip **ret_gossip, struct rf_error *err);
+[[nodiscard]] int rf_gossip_start(const struct rf_gossip_config *config,
+                                  struct rf_gossip **ret_gossip, struct rf_error *err);
 
 /*
  * Leaves the cluster gracefully: broadcasts the leave, waits for it to propagate, and closes the
@@ -177,7 +176,7 @@ RF_NODISCARD int rf_gossip_start(const struct rf_gossip_config *config,
  *         isolated.
  * Threads: any. Blocks.
  */
-RF_NODISCARD int rf_gossip_leave(struct rf_gossip *gossip, uint32_t timeout_ms);
+[[nodiscard]] int rf_gossip_leave(struct rf_gossip *gossip, uint32_t timeout_ms);
 
 /* Stops the thread immediately, closes the sockets and frees the node. Accepts NULL. Without a
  * prior rf_gossip_leave, peers see the node fail. No other call may be in progress. Events and
@@ -189,16 +188,16 @@ void rf_gossip_free(struct rf_gossip *gossip);
  * waits for its name, and hands the name over. Errors: as rf_gossip_start for tags; -EPERM see
  * `checks_weight`; -ESHUTDOWN the node has left; -ETIMEDOUT. Threads: any.
  */
-RF_NODISCARD int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tags,
-                                    size_t tags_count, struct rf_error *err);
+[[nodiscard]] int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tags,
+                                     size_t tags_count, struct rf_error *err);
 
 /*
  * Sets the tag next-weight, or removes it if `next_weight` is negative. rf_gossip_set_tags removes
  * it too. Errors: -EPERM the cluster has a Go registry; RF_ELIMIT it does not fit; -ESHUTDOWN the
  * node has left; -ETIMEDOUT. Threads: any.
  */
-RF_NODISCARD int rf_gossip_set_next_weight(struct rf_gossip *gossip, int32_t next_weight,
-                                           struct rf_error *err);
+[[nodiscard]] int rf_gossip_set_next_weight(struct rf_gossip *gossip, int32_t next_weight,
+                                            struct rf_error *err);
 
 /* What a service's tags say about it. Zeroed: healthy. */
 struct rf_gossip_health {
@@ -213,8 +212,8 @@ struct rf_gossip_health {
  * rf_gossip_set_tags preserves them. Errors: RF_ELIMIT `check` does not fit; -EPERM the weight was
  * rejected; -ESHUTDOWN the node has left; -ETIMEDOUT. Threads: any.
  */
-RF_NODISCARD int rf_gossip_set_health(struct rf_gossip *gossip,
-                                      const struct rf_gossip_health *health, struct rf_error *err);
+[[nodiscard]] int rf_gossip_set_health(struct rf_gossip *gossip,
+                                       const struct rf_gossip_health *health, struct rf_error *err);
 
 /* The bound address. Constant, and valid for the node's lifetime. */
 const struct rf_address *rf_gossip_bound(const struct rf_gossip *gossip);
@@ -275,8 +274,8 @@ struct rf_gossip_members {
  * Errors: -ENOMEM, -ETIMEDOUT.
  * Threads: any. Waits for the gossip thread, usually for less than a millisecond.
  */
-RF_NODISCARD int rf_gossip_members(struct rf_gossip *gossip,
-                                   struct rf_gossip_members **ret_members);
+[[nodiscard]] int rf_gossip_members(struct rf_gossip *gossip,
+                                    struct rf_gossip_members **ret_members);
 void rf_gossip_members_free(struct rf_gossip_members *members);
 
 /* ---- events, for one consumer thread ---- */
@@ -350,9 +349,9 @@ struct rf_gossip_force_leave_result {
  *         timeout; -ENOMEM, possibly after it was applied locally.
  * Threads: any. Blocks for at most 15 s.
  */
-RF_NODISCARD int rf_gossip_force_leave(struct rf_gossip *gossip, const char *name, bool prune,
-                                       struct rf_gossip_force_leave_result *ret_result,
-                                       struct rf_error *err);
+[[nodiscard]] int rf_gossip_force_leave(struct rf_gossip *gossip, const char *name, bool prune,
+                                        struct rf_gossip_force_leave_result *ret_result,
+                                        struct rf_error *err);
 
 /* ---- keys ---- */
 
@@ -419,10 +418,10 @@ struct rf_gossip_keys_report {
  *         node left before the end; -ENOMEM; -ETIMEDOUT the gossip thread is unresponsive.
  * Threads: any. Blocks for up to the timeout, without blocking other callers.
  */
-RF_NODISCARD int rf_gossip_keys_query(struct rf_gossip *gossip,
-                                      const struct rf_gossip_keys_request *request,
-                                      struct rf_gossip_keys_report **ret_report,
-                                      struct rf_error *err);
+[[nodiscard]] int rf_gossip_keys_query(struct rf_gossip *gossip,
+                                       const struct rf_gossip_keys_request *request,
+                                       struct rf_gossip_keys_report **ret_report,
+                                       struct rf_error *err);
 void rf_gossip_keys_report_free(struct rf_gossip_keys_report *report);
 
 /*
@@ -432,7 +431,7 @@ void rf_gossip_keys_report_free(struct rf_gossip_keys_report *report);
  *         the reload completes when it recovers.
  * Threads: any. Blocks on the disk, for a few seconds at most.
  */
-RF_NODISCARD int rf_gossip_keys_reload(struct rf_gossip *gossip, struct rf_error *err);
+[[nodiscard]] int rf_gossip_keys_reload(struct rf_gossip *gossip, struct rf_error *err);
 
 /* Replaces rf_gossip_config.encryption on a node with keys. Threads: any. Does not wait. */
 void rf_gossip_set_encryption(struct rf_gossip *gossip, enum rf_encryption encryption);
@@ -450,8 +449,8 @@ struct rf_keyring; /* envelope/keyring.h */
  * Errors: -ENOMEM; both arguments are unchanged then.
  * Threads: any. Does not wait for the gossip thread.
  */
-RF_NODISCARD int rf_gossip_keyring_update(struct rf_gossip *gossip, uint64_t *generation,
-                                          struct rf_keyring **keyring);
+[[nodiscard]] int rf_gossip_keyring_update(struct rf_gossip *gossip, uint64_t *generation,
+                                           struct rf_keyring **keyring);
 
 /* ---- status and counters ---- */
 
@@ -470,8 +469,8 @@ struct rf_gossip_status {
 };
 
 /* Errors: -ETIMEDOUT, -ENOMEM. Threads: any. Waits for the gossip thread. */
-RF_NODISCARD int rf_gossip_get_status(struct rf_gossip *gossip,
-                                      struct rf_gossip_status *ret_status);
+[[nodiscard]] int rf_gossip_get_status(struct rf_gossip *gossip,
+                                       struct rf_gossip_status *ret_status);
 
 /* Valid for the node's lifetime. Any thread may read them. */
 const struct rf_gossip_counters *rf_gossip_counters(const struct rf_gossip *gossip);
@@ -481,5 +480,5 @@ const struct rf_gossip_counters *rf_gossip_counters(const struct rf_gossip *goss
  * Errors: -ETIMEDOUT, -ENOMEM.
  * Threads: any. Waits for the gossip thread.
  */
-RF_NODISCARD int rf_gossip_get_serf_stats(struct rf_gossip *gossip,
-                                          struct rf_serf_stats *ret_stats);
+[[nodiscard]] int rf_gossip_get_serf_stats(struct rf_gossip *gossip,
+                                           struct rf_serf_stats *ret_stats);

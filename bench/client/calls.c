@@ -274,7 +274,7 @@ int rf_bench_calls_run(const struct rf_bench_target *target,
     }
     const uint32_t count = config->threads;
     struct caller *callers =
-        RF_MUST(aligned_alloc(_Alignof(struct caller), count * sizeof(*callers)));
+        RF_MUST(aligned_alloc(alignof(struct caller), count * sizeof(*callers)));
     for (uint32_t i = 0; i < count; i++) {
         callers[i] = (struct caller){
             .run = &run,

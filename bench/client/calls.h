@@ -37,6 +37,7 @@ struct rf_bench_calls_result {
  * Errors: those of libregfast; RF_EMALFORMED a wrong answer; -EAGAIN a thread could not be started;
  * -EIO no call ended within the whole duration.
  */
-RF_NODISCARD int rf_bench_calls_run(const struct rf_bench_target *target,
-                                    const struct rf_bench_calls_config *config,
-                                    struct rf_bench_calls_result *ret_result, struct rf_error *err);
+[[nodiscard]] int rf_bench_calls_run(const struct rf_bench_target *target,
+                                     const struct rf_bench_calls_config *config,
+                                     struct rf_bench_calls_result *ret_result,
+                                     struct rf_error *err);

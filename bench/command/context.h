@@ -5,7 +5,6 @@
 #pragma once
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "bench/fixture/fake_members.h"
@@ -55,7 +54,7 @@ struct rf_bench_context {
  * Locates the registry program: -registry, or else the one next to regfast, whose path is then
  * stored in the options. Fails if the program does not exist.
  */
-RF_NODISCARD int rf_bench_find_registry(struct rf_bench_options *options, struct rf_error *err);
+[[nodiscard]] int rf_bench_find_registry(struct rf_bench_options *options, struct rf_error *err);
 
 /* Prints one line to standard error, and returns the matching exit code. */
 int rf_bench_fail(const struct rf_error *err);

@@ -12,7 +12,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -45,15 +44,15 @@ struct rf_bench_io;
  * Ownership: free with rf_bench_io_free.
  * Errors: -ENOMEM, -EMFILE; those of io_uring_setup.
  */
-RF_NODISCARD int rf_bench_io_new(enum rf_bench_engine engine, uint32_t sockets_max, bool busy_poll,
-                                 struct rf_bench_io **ret_io, struct rf_error *err);
+[[nodiscard]] int rf_bench_io_new(enum rf_bench_engine engine, uint32_t sockets_max, bool busy_poll,
+                                  struct rf_bench_io **ret_io, struct rf_error *err);
 
 /* Also closes the sockets. Accepts NULL. */
 void rf_bench_io_free(struct rf_bench_io *io);
 
 /* Starts receiving on a connected socket. Takes ownership of `fd`, even on failure. */
-RF_NODISCARD int rf_bench_io_add(struct rf_bench_io *io, uint32_t index, int fd,
-                                 struct rf_error *err);
+[[nodiscard]] int rf_bench_io_add(struct rf_bench_io *io, uint32_t index, int fd,
+                                  struct rf_error *err);
 
 /* True while a send is pending. The next send must then wait for RF_BENCH_SENT. */
 bool rf_bench_io_is_sending(const struct rf_bench_io *io, uint32_t index);
@@ -68,7 +67,7 @@ void rf_bench_io_send(struct rf_bench_io *io, uint32_t index, const void *data, 
  * Waits up to `timeout_ns` for events: 0 polls, UINT64_MAX waits forever. Returns 0, also after a
  * signal or the timeout, or a negative errno, which is fatal.
  */
-RF_NODISCARD int rf_bench_io_wait(struct rf_bench_io *io, uint64_t timeout_ns);
+[[nodiscard]] int rf_bench_io_wait(struct rf_bench_io *io, uint64_t timeout_ns);
 
 /* Gets the next event of the round. Returns false if there is none. */
 bool rf_bench_io_next(struct rf_bench_io *io, struct rf_bench_event *ret_event);

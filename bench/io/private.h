@@ -51,16 +51,16 @@ struct rf_bench_io {
     struct rf_bench_epoll epoll;
 };
 
-RF_NODISCARD int rf_bench_uring_init(struct rf_bench_io *io, struct rf_error *err);
+[[nodiscard]] int rf_bench_uring_init(struct rf_bench_io *io, struct rf_error *err);
 void rf_bench_uring_fini(struct rf_bench_io *io);
-RF_NODISCARD int rf_bench_uring_add(struct rf_bench_io *io, uint32_t index, struct rf_error *err);
+[[nodiscard]] int rf_bench_uring_add(struct rf_bench_io *io, uint32_t index, struct rf_error *err);
 void rf_bench_uring_send(struct rf_bench_io *io, uint32_t index);
-RF_NODISCARD int rf_bench_uring_wait(struct rf_bench_io *io, uint64_t timeout_ns);
+[[nodiscard]] int rf_bench_uring_wait(struct rf_bench_io *io, uint64_t timeout_ns);
 bool rf_bench_uring_next(struct rf_bench_io *io, struct rf_bench_event *ret_event);
 
-RF_NODISCARD int rf_bench_epoll_init(struct rf_bench_io *io, struct rf_error *err);
+[[nodiscard]] int rf_bench_epoll_init(struct rf_bench_io *io, struct rf_error *err);
 void rf_bench_epoll_fini(struct rf_bench_io *io);
-RF_NODISCARD int rf_bench_epoll_add(struct rf_bench_io *io, uint32_t index, struct rf_error *err);
+[[nodiscard]] int rf_bench_epoll_add(struct rf_bench_io *io, uint32_t index, struct rf_error *err);
 void rf_bench_epoll_send(struct rf_bench_io *io, uint32_t index);
-RF_NODISCARD int rf_bench_epoll_wait(struct rf_bench_io *io, uint64_t timeout_ns);
+[[nodiscard]] int rf_bench_epoll_wait(struct rf_bench_io *io, uint64_t timeout_ns);
 bool rf_bench_epoll_next(struct rf_bench_io *io, struct rf_bench_event *ret_event);

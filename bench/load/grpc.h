@@ -29,16 +29,16 @@ void rf_bench_grpc_free(struct rf_bench_grpc *grpc);
  * Lifetime: *ret_data is valid until the next call of this function.
  * Errors: -EIO after a malformed reply or if out of memory; the connection is then unusable.
  */
-RF_NODISCARD ptrdiff_t rf_bench_grpc_write(struct rf_bench_grpc *grpc, uint32_t position,
-                                           uint32_t count, const uint8_t **ret_data,
-                                           struct rf_error *err);
+[[nodiscard]] ptrdiff_t rf_bench_grpc_write(struct rf_bench_grpc *grpc, uint32_t position,
+                                            uint32_t count, const uint8_t **ret_data,
+                                            struct rf_error *err);
 
 /*
  * Consumes all of `data` and returns `size`. Counts completed calls, in any order. A call is
  * correct if it has status 0 and the oracle's message; without an oracle, any message.
  * Errors: RF_EMALFORMED the data is not HTTP/2, or the server is closing the connection.
  */
-RF_NODISCARD ptrdiff_t rf_bench_grpc_read(struct rf_bench_grpc *grpc,
-                                          const struct rf_bench_oracle *oracle, const uint8_t *data,
-                                          size_t size, struct rf_bench_totals *totals,
-                                          struct rf_error *err);
+[[nodiscard]] ptrdiff_t rf_bench_grpc_read(struct rf_bench_grpc *grpc,
+                                           const struct rf_bench_oracle *oracle,
+                                           const uint8_t *data, size_t size,
+                                           struct rf_bench_totals *totals, struct rf_error *err);

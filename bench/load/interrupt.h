@@ -4,8 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 /* Catches the next SIGINT, unless that signal is ignored. A second one ends the process. */
 void rf_bench_catch_interrupt(void);
 

@@ -320,7 +320,7 @@ static void sum_up(struct run *run, struct bench_result *result, struct rf_error
 {
     const struct rf_bench_load_config *config = run->config;
     struct rf_histogram *latencies =
-        RF_MUST(aligned_alloc(_Alignof(struct rf_histogram), sizeof(*latencies)));
+        RF_MUST(aligned_alloc(alignof(struct rf_histogram), sizeof(*latencies)));
     rf_histogram_clear(latencies);
     *result = (struct bench_result){
         .client_engine = rf_bench_engine_name(config->engine),
@@ -421,7 +421,7 @@ int rf_bench_load_run(const struct rf_bench_load_config *config, struct bench_re
     rf_bench_series_init(&run.shared.series, config->duration_ns);
     atomic_init(&run.shared.oracle, config->oracle);
     size_t size = config->threads * sizeof(*run.threads);
-    run.threads = RF_MUST(aligned_alloc(_Alignof(struct rf_bench_thread), size));
+    run.threads = RF_MUST(aligned_alloc(alignof(struct rf_bench_thread), size));
     memset(run.threads, 0, size);
     int code = connect_all(&run, err);
     if (code == 0) {

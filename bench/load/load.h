@@ -21,9 +21,9 @@
  *
  * Fails without a result if the server is unreachable, a CPU does not exist, or memory runs out.
  */
-RF_NODISCARD int rf_bench_load_run(const struct rf_bench_load_config *config,
-                                   struct bench_result *ret_result,
-                                   struct rf_error *ret_first_error, struct rf_error *err);
+[[nodiscard]] int rf_bench_load_run(const struct rf_bench_load_config *config,
+                                    struct bench_result *ret_result,
+                                    struct rf_error *ret_first_error, struct rf_error *err);
 
 void rf_bench_result_fini(struct bench_result *result);
 

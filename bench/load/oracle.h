@@ -83,18 +83,18 @@ struct rf_bench_member {
  * Ownership: nothing is borrowed. Free with rf_bench_oracle_free.
  * Errors: those of rf_ring_build; -ENOMEM.
  */
-RF_NODISCARD int rf_bench_oracle_build(const struct rf_bench_workload *workload,
-                                       struct rf_placement_spec spec, uint64_t version,
-                                       const struct rf_bench_member *members, size_t members_count,
-                                       struct rf_bench_oracle **ret_oracle, struct rf_error *err);
+[[nodiscard]] int rf_bench_oracle_build(const struct rf_bench_workload *workload,
+                                        struct rf_placement_spec spec, uint64_t version,
+                                        const struct rf_bench_member *members, size_t members_count,
+                                        struct rf_bench_oracle **ret_oracle, struct rf_error *err);
 
 /*
  * Builds the oracle from the registry's member list and placement for the workload's group.
  * Errors: those of regfast_members; RF_ENOTFOUND the group's ring is empty.
  */
-RF_NODISCARD int rf_bench_oracle_fetch(const struct rf_bench_workload *workload,
-                                       struct regfast_client *client,
-                                       struct rf_bench_oracle **ret_oracle, struct rf_error *err);
+[[nodiscard]] int rf_bench_oracle_fetch(const struct rf_bench_workload *workload,
+                                        struct regfast_client *client,
+                                        struct rf_bench_oracle **ret_oracle, struct rf_error *err);
 
 /* Asks the registry whether the workload's groups are unchanged since `oracle` was fetched. Also
  * returns false if the registry does not answer. */

@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -50,8 +49,8 @@ void rf_bench_totals_excuse(struct rf_bench_totals *totals, const struct rf_benc
  * Returns the number of bytes consumed; the rest is a partial reply.
  * Errors: RF_EMALFORMED for a malformed or unsolicited reply; the connection is then unusable.
  */
-RF_NODISCARD ptrdiff_t rf_bench_replies_read(const struct rf_bench_workload *workload,
-                                             const struct rf_bench_oracle *oracle,
-                                             uint32_t *position, uint64_t in_flight,
-                                             const uint8_t *data, size_t size,
-                                             struct rf_bench_totals *totals, struct rf_error *err);
+[[nodiscard]] ptrdiff_t rf_bench_replies_read(const struct rf_bench_workload *workload,
+                                              const struct rf_bench_oracle *oracle,
+                                              uint32_t *position, uint64_t in_flight,
+                                              const uint8_t *data, size_t size,
+                                              struct rf_bench_totals *totals, struct rf_error *err);

@@ -36,7 +36,7 @@ void rf_bench_series_add(struct rf_bench_series *series, uint32_t second, uint64
     (void)pthread_mutex_lock(&series->mutex);
     if (series->latencies[second] == nullptr) {
         series->latencies[second] =
-            RF_MUST(aligned_alloc(_Alignof(struct rf_histogram), sizeof(*latencies)));
+            RF_MUST(aligned_alloc(alignof(struct rf_histogram), sizeof(*latencies)));
         rf_histogram_clear(series->latencies[second]);
     }
     rf_histogram_merge(series->latencies[second], latencies);

@@ -48,14 +48,14 @@ struct rf_bench_thread {
     uint32_t connections_count;
 
     /* Read by other threads during the run. */
-    _Alignas(64) _Atomic(uint64_t) answered;
+    alignas(64) _Atomic(uint64_t) answered;
     _Atomic(const struct rf_bench_oracle *) oracle_in_use;
     _Atomic(uint64_t) newest_version; /* seen in replies that could not be checked */
     atomic_bool has_doubts;           /* `totals.doubtful` is not 0 */
     _Atomic(uint32_t) second;         /* it adds no more to the earlier seconds of the series */
 
     /* Valid after the thread has ended. */
-    _Alignas(64) struct rf_histogram latencies;
+    alignas(64) struct rf_histogram latencies;
     struct rf_histogram delays;                        /* of the generator itself */
     uint64_t send_delay_max_ns, depth_limited, unsent; /* as in struct bench_result */
     uint64_t round_trip_ns;        /* the same, but UINT64_MAX if no reply came */
@@ -72,4 +72,4 @@ struct rf_bench_thread {
 void *rf_bench_thread_run(void *argument);
 
 /* Pins the calling thread to a CPU. Errors: -EINVAL the CPU is not available to this process. */
-RF_NODISCARD int rf_bench_pin(uint32_t cpu, struct rf_error *err);
+[[nodiscard]] int rf_bench_pin(uint32_t cpu, struct rf_error *err);

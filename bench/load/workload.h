@@ -9,7 +9,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -88,9 +87,9 @@ struct rf_bench_workload {
  * Ownership: config->group is borrowed. Release with rf_bench_workload_fini.
  * Errors: -EINVAL a count is out of range, or the keys do not fit into a request; -ENOMEM.
  */
-RF_NODISCARD int rf_bench_workload_init(struct rf_bench_workload *workload,
-                                        const struct rf_bench_workload_config *config,
-                                        struct rf_error *err);
+[[nodiscard]] int rf_bench_workload_init(struct rf_bench_workload *workload,
+                                         const struct rf_bench_workload_config *config,
+                                         struct rf_error *err);
 void rf_bench_workload_fini(struct rf_bench_workload *workload);
 
 /* The bytes of the requests from `position` on. */
@@ -125,8 +124,8 @@ const char *rf_bench_group(const struct rf_bench_workload_config *config, uint32
  * Fills `draws` with Zipf-distributed numbers below `keys_count`, sampled exactly from a table of
  * cumulative weights. Errors: -ENOMEM.
  */
-RF_NODISCARD int rf_bench_draw_zipf(uint32_t *draws, size_t draws_count, uint32_t keys_count,
-                                    double exponent, uint64_t seed, struct rf_error *err);
+[[nodiscard]] int rf_bench_draw_zipf(uint32_t *draws, size_t draws_count, uint32_t keys_count,
+                                     double exponent, uint64_t seed, struct rf_error *err);
 
 /* Fills `draws` with consecutive random permutations of the numbers below `keys_count`. */
 void rf_bench_draw_uniform(uint32_t *draws, size_t draws_count, uint32_t keys_count, uint64_t seed);

@@ -25,8 +25,8 @@ struct local_counts local_count(void (*run)(void *user), void *user)
 
 #else
 
-static _Thread_local volatile uint64_t allocations;
-static _Thread_local volatile uint64_t system_calls;
+static thread_local volatile uint64_t allocations;
+static thread_local volatile uint64_t system_calls;
 
 /* glibc's implementations of the functions that we interpose. */
 void *__libc_malloc(size_t size);

@@ -6,7 +6,6 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "client/c/replica/replica.h"
@@ -31,12 +30,12 @@ struct local_feed {
 };
 
 /* Creates the members, and sends the replica a snapshot. Call local_feed_fini even on failure. */
-RF_NODISCARD int local_feed_init(struct local_feed *feed, uint32_t members_count, uint32_t replicas,
-                                 uint32_t interval_ms, struct rf_error *err);
+[[nodiscard]] int local_feed_init(struct local_feed *feed, uint32_t members_count,
+                                  uint32_t replicas, uint32_t interval_ms, struct rf_error *err);
 void local_feed_fini(struct local_feed *feed);
 
 /* Starts a thread that removes or restores one member per interval. */
-RF_NODISCARD int local_feed_start(struct local_feed *feed, struct rf_error *err);
+[[nodiscard]] int local_feed_start(struct local_feed *feed, struct rf_error *err);
 
 /* Stops that thread. Returns the error of a failed update. */
-RF_NODISCARD int local_feed_stop(struct local_feed *feed, struct rf_error *err);
+[[nodiscard]] int local_feed_stop(struct local_feed *feed, struct rf_error *err);

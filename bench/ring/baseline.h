@@ -39,16 +39,16 @@ void *baseline_alloc(size_t size);
  * Sorts the points of `members`; an owner is an index into that array. Release with baseline_fini.
  * Errors: -ENOMEM.
  */
-RF_NODISCARD int baseline_init(struct baseline *baseline, const struct rf_ring_member *members,
-                               size_t members_count, struct rf_error *err);
+[[nodiscard]] int baseline_init(struct baseline *baseline, const struct rf_ring_member *members,
+                                size_t members_count, struct rf_error *err);
 void baseline_fini(struct baseline *baseline);
 
 size_t baseline_binary_size(const struct baseline *baseline);
 size_t baseline_index_size(const struct baseline *baseline);
 
 /* The largest share of a member divided by the mean share, computed exactly from arc lengths. */
-RF_NODISCARD int baseline_max_over_mean(const struct baseline *baseline, size_t members_count,
-                                        double *ret_ratio, struct rf_error *err);
+[[nodiscard]] int baseline_max_over_mean(const struct baseline *baseline, size_t members_count,
+                                         double *ret_ratio, struct rf_error *err);
 
 /* Branchless lower bound. Without mispredictions, consecutive lookups can overlap. */
 static inline uint16_t baseline_binary(const struct baseline *baseline, uint64_t hash)

@@ -6,7 +6,6 @@
 #pragma once
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "core/base/error.h"
@@ -28,8 +27,8 @@ struct rf_bench_micro {
  * Ownership: the caller owns *ret_fields, the fields of the report.
  * Errors:    those of `measure`.
  */
-RF_NODISCARD int rf_bench_micro_run(const struct rf_bench_micro *bench, bool is_quick,
-                                    json_t **ret_fields, struct rf_error *err);
+[[nodiscard]] int rf_bench_micro_run(const struct rf_bench_micro *bench, bool is_quick,
+                                     json_t **ret_fields, struct rf_error *err);
 
 /* Returns JSON null for NAN. */
 json_t *rf_bench_micro_number(double value);

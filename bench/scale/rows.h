@@ -62,6 +62,6 @@ struct rf_bench_scale_config {
  * lacks is NAN.
  * Errors: -EINTR a signal has arrived; any failure of a node or a request.
  */
-RF_NODISCARD int rf_bench_scale_round(const struct rf_bench_scale_config *config,
-                                      struct rf_bench_cluster *model, const char *title,
-                                      double ret_figures[RF_BENCH_FIGURES], struct rf_error *err);
+[[nodiscard]] int rf_bench_scale_round(const struct rf_bench_scale_config *config,
+                                       struct rf_bench_cluster *model, const char *title,
+                                       double ret_figures[RF_BENCH_FIGURES], struct rf_error *err);

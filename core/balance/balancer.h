@@ -75,8 +75,8 @@ struct rf_hot_owners *rf_balancer_cache_owners(struct rf_balancer *balancer, str
  * Selects the version of the group for the calls below. It has a ring, and stays valid during them.
  * Errors: -ENOMEM. Cost: O(1), or after a change that of indexing the changed pages of slots.
  */
-RF_NODISCARD static inline int rf_balancer_use(struct rf_balancer *balancer,
-                                               const struct rf_group *group)
+[[nodiscard]] static inline int rf_balancer_use(struct rf_balancer *balancer,
+                                                const struct rf_group *group)
 {
     /* A ring stays the same if only a zone changes, and a digest if only the slots do. */
     const bool is_indexed =

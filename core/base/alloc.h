@@ -24,7 +24,7 @@ static inline void *rf_must(const void *allocation)
 }
 
 /* Returns the result of an allocating call, with its type, or aborts if it is NULL. */
-#define RF_MUST(pointer) ((__typeof__(pointer))rf_must(pointer))
+#define RF_MUST(pointer) ((typeof(pointer))rf_must(pointer))
 
 /* As RF_GROW, but it aborts instead of returning false. */
 #define RF_MUST_GROW(items, count, capacity) \

@@ -9,7 +9,7 @@
 
 enum { TIMEOUT_MS = 200, POISON = 0xdb };
 
-_Noreturn void rf_assert_failed(const char *condition, const char *file, int line)
+[[noreturn]] void rf_assert_failed(const char *condition, const char *file, int line)
 {
     /* Do not block if nothing reads standard error. */
     struct pollfd ready = {.fd = STDERR_FILENO, .events = POLLOUT};

@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include <assert.h> /* static_assert */
 #include <stddef.h>
 
 #define RF_LIKELY(condition) __builtin_expect(!!(condition), 1)
@@ -27,7 +26,7 @@
 #define RF_DEBUG_CHECK(call) ((void)0)
 #endif
 
-_Noreturn void rf_assert_failed(const char *condition, const char *file, int line);
+[[noreturn]] void rf_assert_failed(const char *condition, const char *file, int line);
 
 /* In debug builds, overwrites memory that is about to be freed, to expose late readers. */
 void rf_poison(void *memory, size_t size);

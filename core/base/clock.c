@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "core/base/clock.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 static uint64_t read_clock(clockid_t clock)

@@ -15,7 +15,7 @@ enum { RF_DURATION_TEXT_SIZE = 24 };
  * unit. Fractions of a nanosecond are dropped; a duration above 64 bits yields UINT64_MAX.
  * Errors: -EINVAL; the message gives the remedy, and the caller prefixes the option and its value.
  */
-RF_NODISCARD int rf_duration_parse(const char *text, uint64_t *ret_ns, struct rf_error *err);
+[[nodiscard]] int rf_duration_parse(const char *text, uint64_t *ret_ns, struct rf_error *err);
 
 /* Formats in the largest unit that is exact, down to whole microseconds. Returns `ret_text`. */
 const char *rf_duration_format(uint64_t ns, char ret_text[RF_DURATION_TEXT_SIZE]);

@@ -5,7 +5,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "core/base/error.h"
@@ -24,15 +23,15 @@ struct rf_entries rf_entries(const char *list);
  * bytes and is not NUL-terminated.
  * Errors: -EINVAL the list has no entries, as in "" or ",".
  */
-RF_NODISCARD int rf_entries_next(struct rf_entries *entries, const char **ret_entry,
-                                 size_t *ret_size, struct rf_error *err);
+[[nodiscard]] int rf_entries_next(struct rf_entries *entries, const char **ret_entry,
+                                  size_t *ret_size, struct rf_error *err);
 
 /*
  * Splits `list` in place into at most `max` entries, and returns their number.
  * Errors: -EINVAL no entries; RF_ELIMIT too many. `list` is modified on failure too.
  */
-RF_NODISCARD int rf_entries_split(char *list, size_t max, const char **ret_entries,
-                                  struct rf_error *err);
+[[nodiscard]] int rf_entries_split(char *list, size_t max, const char **ret_entries,
+                                   struct rf_error *err);
 
 /* Whether an entry, or the first entry of a list, is spelled as a loopback address. */
 bool rf_entry_is_loopback(const char *entry);

@@ -11,7 +11,6 @@
 
 #include <stddef.h>
 
-#define RF_NODISCARD __attribute__((warn_unused_result))
 #define RF_PRINTF(format_index, first_index) \
     __attribute__((format(printf, format_index, first_index)))
 
@@ -59,7 +58,7 @@ int rf_error_prefix_text(struct rf_error *err, int code, const char *format, ...
 static inline int rf_error_is_negative(int code)
 {
     if (code >= 0) {
-        __builtin_unreachable(); /* asserted by the two functions above */
+        unreachable(); /* asserted by the two functions above */
     }
     return code;
 }

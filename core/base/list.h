@@ -8,8 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "core/base/assert.h"
 #include "core/base/container.h"
 

@@ -8,7 +8,6 @@
 
 #include <pthread.h>
 #include <semaphore.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
@@ -18,7 +17,7 @@
  * Ownership: the caller joins or detaches *ret_thread.
  * Errors: -EAGAIN the thread limit was reached, or out of memory.
  */
-RF_NODISCARD int rf_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *context);
+[[nodiscard]] int rf_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *context);
 
 /*
  * Calls run(item) for each of `count` items of `size` bytes, in parallel threads, and waits for all

@@ -6,7 +6,6 @@
  * ring, and write the slots that changed. For a build, those are all slots.
  */
 #include <errno.h>
-#include <stdalign.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

@@ -23,12 +23,12 @@ struct rf_mark_item {
 extern const struct rf_tree_owner rf_mark_owner;
 
 /* Sets or lifts a mark. If out of memory, it returns false and changes nothing. */
-RF_NODISCARD bool rf_marks_put(struct rf_tree **marks, const struct rf_mark *mark, bool is_fenced);
+[[nodiscard]] bool rf_marks_put(struct rf_tree **marks, const struct rf_mark *mark, bool is_fenced);
 
 /* Replaces the fenced marks of a group with copies of those in another tree. If out of memory, it
  * returns false and has replaced only some. */
-RF_NODISCARD bool rf_marks_put_fenced(struct rf_tree **marks, const char *group,
-                                      const struct rf_tree *fenced);
+[[nodiscard]] bool rf_marks_put_fenced(struct rf_tree **marks, const char *group,
+                                       const struct rf_tree *fenced);
 
 /* Returns the mark with the group, kind and subject of `named`, or NULL. */
 const struct rf_mark *rf_marks_find(const struct rf_tree *marks, const struct rf_mark *named,

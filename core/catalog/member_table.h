@@ -15,9 +15,9 @@
 struct rf_member_table;
 
 /* Creates an empty table. `default_spec` applies to members without a `placement`. */
-RF_NODISCARD int rf_member_table_new(struct rf_placement_spec default_spec,
-                                     struct rf_member_table **ret_member_table,
-                                     struct rf_error *err);
+[[nodiscard]] int rf_member_table_new(struct rf_placement_spec default_spec,
+                                      struct rf_member_table **ret_member_table,
+                                      struct rf_error *err);
 
 /*
  * Leaves the pre-encoded owners out of all groups, which saves 64 bytes per member. Only the binary
@@ -39,24 +39,24 @@ void rf_member_table_free(struct rf_member_table *table);
  * Errors: -EINVAL rf_member_check fails, or the placement is unknown; -ENOMEM. On failure the table
  * is unchanged.
  */
-RF_NODISCARD int rf_member_table_put_record(struct rf_member_table *table, uint8_t source,
-                                            const struct rf_member *record, struct rf_error *err);
+[[nodiscard]] int rf_member_table_put_record(struct rf_member_table *table, uint8_t source,
+                                             const struct rf_member *record, struct rf_error *err);
 
 /* Puts a copy of a member that is not a record, from source 0. */
-RF_NODISCARD int rf_member_table_put(struct rf_member_table *table, const struct rf_member *member,
-                                     struct rf_error *err);
+[[nodiscard]] int rf_member_table_put(struct rf_member_table *table, const struct rf_member *member,
+                                      struct rf_error *err);
 
 /*
  * Checks a put in advance, for a caller that can refuse it.
  * Errors: -EINVAL as for a put; RF_ELIMIT it would exceed RF_MEMBERS_MAX or RF_GROUPS_MAX, or make
  * the group's ring too large, or the member would stay left out.
  */
-RF_NODISCARD int rf_member_table_check_put(const struct rf_member_table *table,
-                                           const struct rf_member *member, struct rf_error *err);
+[[nodiscard]] int rf_member_table_check_put(const struct rf_member_table *table,
+                                            const struct rf_member *member, struct rf_error *err);
 
 /* Checks a valid member as rf_totals_check_vote does. Errors: -EINVAL. */
-RF_NODISCARD int rf_member_table_check_vote(const struct rf_member_table *table,
-                                            const struct rf_member *member, struct rf_error *err);
+[[nodiscard]] int rf_member_table_check_vote(const struct rf_member_table *table,
+                                             const struct rf_member *member, struct rf_error *err);
 
 /*
  * Updates the panic mode of each changed group, which keeps unhealthy active members in the ring:
@@ -98,14 +98,14 @@ void rf_member_table_set_origin(struct rf_member_table *table, const char *group
 
 /* Sets or lifts one of the registries' own marks (marks.h). Returns false if out of memory;
  * call it again later. */
-RF_NODISCARD bool rf_member_table_put_mark(struct rf_member_table *table,
-                                           const struct rf_mark *mark);
+[[nodiscard]] bool rf_member_table_put_mark(struct rf_member_table *table,
+                                            const struct rf_mark *mark);
 
 /* Replaces the marks that a source with fencing tokens stores for `group` (rf_marks_put_fenced).
  * The caller must then put again each member whose mark has changed. Returns false if out of
  * memory. */
-RF_NODISCARD bool rf_member_table_put_fenced_marks(struct rf_member_table *table, const char *group,
-                                                   const struct rf_tree *marks);
+[[nodiscard]] bool rf_member_table_put_fenced_marks(struct rf_member_table *table,
+                                                    const char *group, const struct rf_tree *marks);
 
 /* Whether a drain would apply to `member` if it were put. */
 bool rf_member_table_is_drained(const struct rf_member_table *table,
@@ -193,8 +193,8 @@ void rf_member_table_sweep_group(struct rf_member_table *table, const char *grou
  * Errors: -ENOMEM no catalog was created; all changes stay pending.
  * Cost: O(log members) per changed member, plus the update of the rings that exist.
  */
-RF_NODISCARD int rf_member_table_commit(struct rf_member_table *table,
-                                        struct rf_catalog **ret_catalog, struct rf_error *err);
+[[nodiscard]] int rf_member_table_commit(struct rf_member_table *table,
+                                         struct rf_catalog **ret_catalog, struct rf_error *err);
 
 /*
  * Sets `is_overdue` in the groups whose job is late, and in those whose commit or new ring has
@@ -203,7 +203,7 @@ RF_NODISCARD int rf_member_table_commit(struct rf_member_table *table,
  * After either call, commit if rf_member_table_has_changes. Returns false if out of memory.
  * Cost: O(failed groups + queued jobs).
  */
-RF_NODISCARD bool rf_member_table_postpone_failed(struct rf_member_table *table);
+[[nodiscard]] bool rf_member_table_postpone_failed(struct rf_member_table *table);
 void rf_member_table_retry_failed(struct rf_member_table *table);
 
 /* ---- rings ---- */
@@ -294,5 +294,5 @@ enum { RF_RING_JOBS_MAX = 5 };
 
 struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now_ns);
 void rf_ring_job_run(struct rf_ring_job *job);
-RF_NODISCARD int rf_ring_job_end(struct rf_member_table *table, struct rf_ring_job *job,
-                                 uint64_t now_ns, struct rf_error *err);
+[[nodiscard]] int rf_ring_job_end(struct rf_member_table *table, struct rf_ring_job *job,
+                                  uint64_t now_ns, struct rf_error *err);

@@ -219,9 +219,9 @@ bool rf_ring_cache_defer(struct rf_member_table *table, struct rf_member_table_g
  * Gives the group's next block, a changed copy of the current one, the ring that it should have.
  * Errors: -ENOMEM, only in v2, or if rings are not cached.
  */
-RF_NODISCARD int rf_ring_cache_follow(struct rf_member_table *table,
-                                      struct rf_member_table_group *group,
-                                      struct rf_group_block *next);
+[[nodiscard]] int rf_ring_cache_follow(struct rf_member_table *table,
+                                       struct rf_member_table_group *group,
+                                       struct rf_group_block *next);
 
 /* Abandons the build or patch of rf_member_table_step, if there is one. */
 void rf_table_steps_cancel(struct rf_member_table_group *group);

@@ -131,8 +131,8 @@ struct rf_catalog_shard {
  * be NULL, and the caller keeps `before` alive. Returns false and changes nothing if out of
  * memory.
  */
-RF_NODISCARD bool rf_catalog_replace(struct rf_catalog *catalog, const struct rf_group *before,
-                                     const struct rf_group *after);
+[[nodiscard]] bool rf_catalog_replace(struct rf_catalog *catalog, const struct rf_group *before,
+                                      const struct rf_group *after);
 
 /* Copies a catalog in O(1). Returns NULL if out of memory. */
 struct rf_catalog *rf_catalog_copy(const struct rf_catalog *catalog);
@@ -170,8 +170,8 @@ void rf_group_ring_release(struct rf_group_ring *ring);
  * with a ring, which saves visiting the departed members. Threads: without `from`, any, while the
  * group is alive. Errors: -ENOMEM.
  */
-RF_NODISCARD int rf_group_ring_build(const struct rf_group *from, const struct rf_group *group,
-                                     struct rf_group_ring **ret_ring);
+[[nodiscard]] int rf_group_ring_build(const struct rf_group *from, const struct rf_group *group,
+                                      struct rf_group_ring **ret_ring);
 
 /* A patch in progress. */
 struct rf_group_patch {
@@ -198,7 +198,7 @@ struct rf_group_patch {
 struct rf_group_patch rf_group_patch_begin(const struct rf_group *from,
                                            const struct rf_group *group);
 void rf_group_patch_run(struct rf_group_patch *patch);
-RF_NODISCARD int rf_group_patch_end(struct rf_group_patch *patch, struct rf_group_ring **ret_ring);
+[[nodiscard]] int rf_group_patch_end(struct rf_group_patch *patch, struct rf_group_ring **ret_ring);
 
 /* Does a part of rf_group_patch_run, as rf_ring_patcher_step. Returns false if more remains. */
 bool rf_group_patch_step(struct rf_group_patch *patch, size_t work_max);
@@ -211,5 +211,5 @@ struct rf_group_ring *rf_group_ring_adopt(const struct rf_group *group, struct r
  * Derives the ring of a v2 group from NULL or any version with a v2 ring. The result has no table.
  * Errors: -ENOMEM.
  */
-RF_NODISCARD int rf_group_ring_derive(const struct rf_group *from, const struct rf_group *group,
-                                      struct rf_group_ring **ret_ring);
+[[nodiscard]] int rf_group_ring_derive(const struct rf_group *from, const struct rf_group *group,
+                                       struct rf_group_ring **ret_ring);

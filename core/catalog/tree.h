@@ -14,7 +14,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -38,10 +37,10 @@ void rf_tree_release(struct rf_tree *tree, const struct rf_tree_owner *owner);
  * Insert or replace an item, and remove one if it exists.
  * Errors: -ENOMEM; *tree has the same items as before.
  */
-RF_NODISCARD int rf_tree_put(struct rf_tree **tree, const struct rf_tree_owner *owner,
-                             const void *item, uint64_t value);
-RF_NODISCARD int rf_tree_remove(struct rf_tree **tree, const struct rf_tree_owner *owner,
-                                const char *key);
+[[nodiscard]] int rf_tree_put(struct rf_tree **tree, const struct rf_tree_owner *owner,
+                              const void *item, uint64_t value);
+[[nodiscard]] int rf_tree_remove(struct rf_tree **tree, const struct rf_tree_owner *owner,
+                                 const char *key);
 
 size_t rf_tree_count(const struct rf_tree *tree);
 

@@ -20,10 +20,10 @@ struct rf_weighted_ring {
  * failure.
  * Errors: as for rf_ring_build.
  */
-RF_NODISCARD int rf_weighted_ring_init(struct rf_placement_spec spec,
-                                       const struct rf_weighted_member *members,
-                                       size_t members_count, struct rf_weighted_ring *ret_ring,
-                                       struct rf_error *err);
+[[nodiscard]] int rf_weighted_ring_init(struct rf_placement_spec spec,
+                                        const struct rf_weighted_member *members,
+                                        size_t members_count, struct rf_weighted_ring *ret_ring,
+                                        struct rf_error *err);
 
 /* Accepts a zeroed struct. */
 void rf_weighted_ring_fini(struct rf_weighted_ring *weighted);
@@ -53,8 +53,8 @@ size_t rf_ring_candidates_select(const struct rf_ring_candidate *candidates, siz
  * Ownership: free *ret_members with free(). Its strings are the group's.
  * Errors: -ENOMEM.
  */
-RF_NODISCARD int rf_group_next_members(const struct rf_group *group,
-                                       struct rf_weighted_member **ret_members, size_t *ret_count);
+[[nodiscard]] int rf_group_next_members(const struct rf_group *group,
+                                        struct rf_weighted_member **ret_members, size_t *ret_count);
 
 /*
  * Whether removing a member moves its keys to the next member on the ring, and no other keys. If

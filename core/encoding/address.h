@@ -8,7 +8,6 @@
 #pragma once
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
 
@@ -62,18 +61,18 @@ struct rf_host_port {
  * Parses "HOST:PORT", ":PORT" and "[V6]:PORT"; with `default_port` > 0 also "HOST" and "[V6]".
  * Errors: -EINVAL; the message quotes `text` and names the invalid part.
  */
-RF_NODISCARD int rf_host_port_parse(const char *text, uint16_t default_port,
-                                    struct rf_host_port *ret, struct rf_error *err);
+[[nodiscard]] int rf_host_port_parse(const char *text, uint16_t default_port,
+                                     struct rf_host_port *ret, struct rf_error *err);
 
 /* As rf_host_port_parse_entry, for a bind address. It may also have port 0 (any free port), and an
  * IPv4 address in brackets, so that a template such as "[$IP]:PORT" serves both families. */
-RF_NODISCARD int rf_host_port_parse_bind(const char *text, uint16_t default_port,
-                                         struct rf_host_port *ret, struct rf_error *err);
+[[nodiscard]] int rf_host_port_parse_bind(const char *text, uint16_t default_port,
+                                          struct rf_host_port *ret, struct rf_error *err);
 
 /* As rf_host_port_parse, for an address that a user has configured. Its host must be an IP address,
  * a host name, or empty, or else a wrong separator would become a name that never resolves. */
-RF_NODISCARD int rf_host_port_parse_entry(const char *text, uint16_t default_port,
-                                          struct rf_host_port *ret, struct rf_error *err);
+[[nodiscard]] int rf_host_port_parse_entry(const char *text, uint16_t default_port,
+                                           struct rf_host_port *ret, struct rf_error *err);
 
 /* Formats "HOST:PORT" or "[V6]:PORT". Returns `text`. */
 const char *rf_host_port_format(const struct rf_host_port *host_port,
@@ -99,9 +98,9 @@ bool rf_host_is_any(const char *host);
  * worker thread.
  * Errors: -EHOSTUNREACH with the resolver's message.
  */
-RF_NODISCARD int rf_host_port_resolve(const struct rf_host_port *host_port,
-                                      struct rf_address *addresses, int addresses_max,
-                                      struct rf_error *err);
+[[nodiscard]] int rf_host_port_resolve(const struct rf_host_port *host_port,
+                                       struct rf_address *addresses, int addresses_max,
+                                       struct rf_error *err);
 
 /* The wildcard for both address families, [::]; 0.0.0.0 if this process cannot open IPv6 sockets.
  */
@@ -109,8 +108,8 @@ struct rf_address rf_address_any(uint16_t port);
 
 /* Resolves a listen address as rf_host_port_resolve does, but an empty host gives rf_address_any.
  * Returns 0 on success. */
-RF_NODISCARD int rf_host_port_resolve_bind(const struct rf_host_port *host_port,
-                                           struct rf_address *ret_address, struct rf_error *err);
+[[nodiscard]] int rf_host_port_resolve_bind(const struct rf_host_port *host_port,
+                                            struct rf_address *ret_address, struct rf_error *err);
 
 /* The type of rf_host_port_resolve, for substituting another resolver. */
 typedef int rf_resolve(const struct rf_host_port *host_port, struct rf_address *addresses,

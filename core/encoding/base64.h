@@ -22,5 +22,5 @@ void rf_base64_encode(const void *data, size_t size, char *ret_text);
  * Returns the number of bytes. `ret_data` may be modified on failure.
  * Errors: -EINVAL invalid base64; -ENOBUFS more than `ret_size_max` bytes.
  */
-RF_NODISCARD int rf_base64_decode(const char *text, size_t text_size, void *ret_data,
-                                  size_t ret_size_max);
+[[nodiscard]] int rf_base64_decode(const char *text, size_t text_size, void *ret_data,
+                                   size_t ret_size_max);

@@ -160,7 +160,7 @@ void rf_leases_set_digest(struct rf_leases *leases, uint64_t digest);
  * the registry hears a majority or is in the state "alone".
  * Errors: -ENOMEM.
  */
-RF_NODISCARD int rf_leases_restore(struct rf_leases *leases, const struct rf_lease *member);
+[[nodiscard]] int rf_leases_restore(struct rf_leases *leases, const struct rf_lease *member);
 
 /* ---- writes ---- */
 
@@ -180,10 +180,10 @@ typedef int rf_leases_admit(void *context, struct rf_lease *lease, bool is_new,
  * does not set `ret_result->is_confirmed`; pass the version to rf_leases_confirmation to get it.
  * Errors: see core/value/lease.h.
  */
-RF_NODISCARD int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *request,
-                                 rf_leases_admit *admit, void *context,
-                                 struct rf_lease_result *ret_result, uint64_t *ret_version,
-                                 struct rf_error *err);
+[[nodiscard]] int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *request,
+                                  rf_leases_admit *admit, void *context,
+                                  struct rf_lease_result *ret_result, uint64_t *ret_version,
+                                  struct rf_error *err);
 
 /* From now on the table publishes its confirmed version in `renewals`, and postpones the expiry of
  * a lease whose renewal was refused. `renewals` must outlive `leases`. */
@@ -247,7 +247,7 @@ void rf_leases_refused(struct rf_leases *leases, const struct rf_lease_request *
  * Errors: -EINVAL `size` exceeds RF_LEASES_SIZE_MAX, or is below the number of connected
  * registries.
  */
-RF_NODISCARD int rf_leases_set_size(struct rf_leases *leases, uint32_t size, struct rf_error *err);
+[[nodiscard]] int rf_leases_set_size(struct rf_leases *leases, uint32_t size, struct rf_error *err);
 
 /* Sets the panic threshold, 0..100, for all registries. */
 void rf_leases_set_panic_threshold(struct rf_leases *leases, uint32_t percent);
@@ -357,8 +357,8 @@ bool rf_leases_peer_digest(const struct rf_leases *leases, const char *name, uin
  * RF_LEASES_STREAMS_MAX.
  * Errors: RF_ELIMIT, -ENOMEM; -EINVAL `name` or `run` is invalid, or is this registry's own.
  */
-RF_NODISCARD int rf_leases_open(struct rf_leases *leases, const char *name, uint64_t run,
-                                struct rf_error *err);
+[[nodiscard]] int rf_leases_open(struct rf_leases *leases, const char *name, uint64_t run,
+                                 struct rf_error *err);
 void rf_leases_close(struct rf_leases *leases, int stream);
 
 /*
@@ -373,8 +373,8 @@ bool rf_leases_is_timed_out(const struct rf_leases *leases, int stream);
  * Errors: RF_EMALFORMED, -ETIMEDOUT, -ENOMEM. -ESTALE means that the copy of a table has a gap,
  * which a new stream will fill.
  */
-RF_NODISCARD int rf_leases_receive(struct rf_leases *leases, int stream, struct rf_slice message,
-                                   struct rf_error *err);
+[[nodiscard]] int rf_leases_receive(struct rf_leases *leases, int stream, struct rf_slice message,
+                                    struct rf_error *err);
 
 /* Writes the stream's next message to `out`. Returns its size, or 0 if there is nothing to send. */
 size_t rf_leases_send(struct rf_leases *leases, int stream,

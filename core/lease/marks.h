@@ -22,13 +22,13 @@ const char *rf_mark_format_name(const struct rf_mark *mark, char name[RF_MARK_NA
 /* Sets or lifts a mark; `mark->since_ms` is ignored. To learn whether the peers have the change,
  * pass *ret_version to rf_leases_confirmation. `is_listed` is for rf_lease_check_new_mark.
  * Errors: RF_ELIMIT, -ENOMEM, -ESHUTDOWN. */
-RF_NODISCARD int rf_leases_set_mark(struct rf_leases *leases, const struct rf_mark *mark,
-                                    bool is_listed, uint64_t *ret_version, struct rf_error *err);
+[[nodiscard]] int rf_leases_set_mark(struct rf_leases *leases, const struct rf_mark *mark,
+                                     bool is_listed, uint64_t *ret_version, struct rf_error *err);
 
 /* Merges a record from a peer or from disk. An invalid record is skipped.
  * Returns false if out of memory. */
-RF_NODISCARD bool rf_leases_merge_mark(struct rf_leases *leases,
-                                       const struct rf_mark_record *record);
+[[nodiscard]] bool rf_leases_merge_mark(struct rf_leases *leases,
+                                        const struct rf_mark_record *record);
 
 /* Returns the mark or tombstone with the group, kind and subject of `named`, or NULL. It is valid
  * until `leases` is next modified. */

@@ -44,7 +44,7 @@ enum {
 };
 
 /* These values are sent to peers. */
-enum RF_ONE_BYTE rf_lease_kind {
+enum rf_lease_kind : uint8_t {
     RF_RECORD_LEASE,
     RF_RECORD_CHECK, /* one registry's result of a health check */
     /* The other kinds are tombstones. */

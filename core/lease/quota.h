@@ -36,5 +36,5 @@ struct rf_lease_usage rf_lease_usage_of(const struct rf_lease_accounts *accounts
                                         const struct rf_lease *request);
 
 /* Checks that the request described by `usage` fits in `quota`. Errors: RF_ELIMIT. */
-RF_NODISCARD int rf_lease_check_quota(const struct rf_lease_usage *usage, const char *token,
-                                      struct rf_quota quota, struct rf_error *err);
+[[nodiscard]] int rf_lease_check_quota(const struct rf_lease_usage *usage, const char *token,
+                                       struct rf_quota quota, struct rf_error *err);

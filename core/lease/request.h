@@ -9,5 +9,5 @@
 
 /* Checks all fields that the request's operation uses. Errors: -EINVAL; the text names the field.
  */
-RF_NODISCARD int rf_lease_request_check(const struct rf_lease_request *request,
-                                        struct rf_error *err);
+[[nodiscard]] int rf_lease_request_check(const struct rf_lease_request *request,
+                                         struct rf_error *err);

@@ -60,9 +60,9 @@ struct rf_lease_decision {
 
 /* Decides what a PUT stores. Errors: -EIDRM if the instance was deleted; -EEXIST if its `sequence`
  * is outdated. */
-RF_NODISCARD int rf_lease_decide_put(const struct rf_lease_request *request,
-                                     const struct rf_lease_facts *facts,
-                                     struct rf_lease_decision *ret_decision, struct rf_error *err);
+[[nodiscard]] int rf_lease_decide_put(const struct rf_lease_request *request,
+                                      const struct rf_lease_facts *facts,
+                                      struct rf_lease_decision *ret_decision, struct rf_error *err);
 
 /* Whether a PUT may renew a lease from before the Unix time `time_ms`: its instance had started by
  * then, and its `sequence` does not show that it is the first PUT. */
@@ -159,6 +159,6 @@ enum {
  * `group_count` are the numbers of marks of its kind in the cluster and in its group. `is_listed`
  * says that the catalog has its member, or its group if the mark is about the group. Errors:
  * RF_ELIMIT. */
-RF_NODISCARD int rf_lease_check_new_mark(const struct rf_mark *mark, bool is_listed,
-                                         size_t kind_count, size_t group_count,
-                                         struct rf_error *err);
+[[nodiscard]] int rf_lease_check_new_mark(const struct rf_mark *mark, bool is_listed,
+                                          size_t kind_count, size_t group_count,
+                                          struct rf_error *err);

@@ -16,7 +16,6 @@
 #pragma once
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -38,7 +37,7 @@ struct rf_counter_info {
 /* Cache-line aligned to prevent false sharing: embed the struct, or use aligned_alloc. */
 #define RF_COUNTERS_STRUCT(struct_name, TABLE) \
     struct struct_name {                       \
-        _Alignas(64) TABLE(RF_COUNTER_FIELD)   \
+        alignas(64) TABLE(RF_COUNTER_FIELD)    \
     }
 #define RF_COUNTER_FIELD(name, family, labels) struct rf_counter name;
 

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "core/metrics/histogram.h"
 
-#include <stdbool.h>
-
 #include "core/base/assert.h"
 
 /* Bucket i, with shift = max(i / 128 - 1, 0), holds the 2^shift values from (i - shift * 128) <<

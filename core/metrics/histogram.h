@@ -33,7 +33,7 @@ enum {
 
 /* About 30 KiB. Cache-line aligned to prevent false sharing: embed it, or use aligned_alloc. */
 struct rf_histogram {
-    _Alignas(64) struct rf_counter max_ns;
+    alignas(64) struct rf_counter max_ns;
     struct rf_counter min_complement; /* UINT64_MAX - minimum, so that 0 means empty */
     struct rf_counter over_range;     /* values above RF_HISTOGRAM_VALUE_MAX */
     struct rf_counter buckets[RF_HISTOGRAM_BUCKETS_COUNT];

@@ -8,7 +8,6 @@
 
 #include <poll.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/base/list.h"
@@ -36,11 +35,11 @@ struct rf_loop_progress {
 };
 
 /* Creates `wake_fd`. Errors: those of eventfd(2). */
-RF_NODISCARD int rf_loop_open(struct rf_loop *loop, struct rf_error *err);
+[[nodiscard]] int rf_loop_open(struct rf_loop *loop, struct rf_error *err);
 
 /* Starts the thread "rf-NAME". `name` is a literal of at most 12 bytes. Errors: -EAGAIN. */
-RF_NODISCARD int rf_loop_start(struct rf_loop *loop, const char *name, void *(*run)(void *context),
-                               void *context, struct rf_error *err);
+[[nodiscard]] int rf_loop_start(struct rf_loop *loop, const char *name, void *(*run)(void *context),
+                                void *context, struct rf_error *err);
 
 /* Records progress, which is expected once a second, and collects the thread's heap that often.
  * Returns false if the thread must end. */

@@ -4,8 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "core/encoding/address.h"
 
 /* How an address was found. Larger values are more reliable. */
@@ -53,5 +51,5 @@ struct rf_address rf_first_peer(const char *const *peers, size_t peers_count);
  * to 127.0.1.1, which other hosts cannot reach; such a name gives 0.0.0.0 instead.
  * Errors: -EHOSTUNREACH with the resolver's message.
  */
-RF_NODISCARD int rf_resolve_own(const struct rf_host_port *host_port,
-                                struct rf_address *ret_address, struct rf_error *err);
+[[nodiscard]] int rf_resolve_own(const struct rf_host_port *host_port,
+                                 struct rf_address *ret_address, struct rf_error *err);

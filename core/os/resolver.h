@@ -24,23 +24,23 @@ struct rf_lookup; /* private to resolver.c */
  * Errors: -ENOMEM; -EAGAIN no thread; -EMFILE no descriptor.
  * Threads: start, take and free on the same thread. None of them blocks.
  */
-RF_NODISCARD int rf_lookup_start(const struct rf_host_port *host_port, int event_fd,
-                                 struct rf_lookup **ret_lookup, struct rf_error *err);
+[[nodiscard]] int rf_lookup_start(const struct rf_host_port *host_port, int event_fd,
+                                  struct rf_lookup **ret_lookup, struct rf_error *err);
 
 /* As rf_lookup_start, with a custom function that has the contract of rf_host_port_resolve. It runs
  * on its own thread, may block, and may outlive rf_lookup_free, so it must not use short-lived
  * state. */
-RF_NODISCARD int rf_lookup_start_by(rf_resolve *resolve, const struct rf_host_port *host_port,
-                                    int event_fd, struct rf_lookup **ret_lookup,
-                                    struct rf_error *err);
+[[nodiscard]] int rf_lookup_start_by(rf_resolve *resolve, const struct rf_host_port *host_port,
+                                     int event_fd, struct rf_lookup **ret_lookup,
+                                     struct rf_error *err);
 
 /*
  * Returns the number of addresses, 1..RF_LOOKUP_ADDRESSES_MAX.
  * Errors: -EINPROGRESS not complete yet; the error of the resolving function.
  */
-RF_NODISCARD int rf_lookup_take(struct rf_lookup *lookup,
-                                struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX],
-                                struct rf_error *err);
+[[nodiscard]] int rf_lookup_take(struct rf_lookup *lookup,
+                                 struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX],
+                                 struct rf_error *err);
 
 /* Releases a lookup, complete or not. Accepts NULL. It closes nothing, so a child may call it. */
 void rf_lookup_free(struct rf_lookup *lookup);

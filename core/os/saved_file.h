@@ -17,8 +17,8 @@ enum { RF_KEPT_FILES_MAX = 3 }; /* for each name, so that repeated damage cannot
  * It gets the first free name NAME.kept.N. If none is free, it takes the last of them.
  * Errors: -errno; the file must then not be replaced.
  */
-RF_NODISCARD int rf_saved_file_keep(int dir_fd, const char *name, const struct rf_log *log,
-                                    struct rf_error *err);
+[[nodiscard]] int rf_saved_file_keep(int dir_fd, const char *name, const struct rf_log *log,
+                                     struct rf_error *err);
 
 /* Returns the number of such files, or -errno. It blocks on the disk. */
 int rf_saved_file_count_kept(int dir_fd);

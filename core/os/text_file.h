@@ -20,8 +20,8 @@
  * Ownership: the caller passes *ret_contents to rf_text_file_free.
  * Errors:    -EINVAL not a regular file, or only white space; RF_ELIMIT too large; other -errno.
  */
-RF_NODISCARD int rf_text_file_read(const char *path, size_t size_max, struct rf_slice *ret_contents,
-                                   struct rf_error *err);
+[[nodiscard]] int rf_text_file_read(const char *path, size_t size_max,
+                                    struct rf_slice *ret_contents, struct rf_error *err);
 
 /* Overwrites and frees the contents, which may be a secret. An absent slice is allowed. */
 void rf_text_file_free(struct rf_slice contents);
@@ -42,4 +42,4 @@ struct rf_lines {
  * Reads the next line, and nothing after it. The last line may lack its line end.
  * Returns 1, or 0 at the end of the file. Errors: RF_ELIMIT the line is too long; other -errno.
  */
-RF_NODISCARD int rf_lines_next(struct rf_lines *lines, struct rf_error *err);
+[[nodiscard]] int rf_lines_next(struct rf_lines *lines, struct rf_error *err);

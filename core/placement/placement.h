@@ -11,7 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -56,8 +55,8 @@ static inline uint32_t rf_v2_layers_count(uint32_t points_count)
  * Errors: -EINVAL lists the valid names.
  */
 const char *rf_placement_name(enum rf_placement placement);
-RF_NODISCARD int rf_placement_parse(const char *name, enum rf_placement *ret_placement,
-                                    struct rf_error *err);
+[[nodiscard]] int rf_placement_parse(const char *name, enum rf_placement *ret_placement,
+                                     struct rf_error *err);
 
 /*
  * True if points derive from a member's id, and its weight is their number. False if they derive
@@ -122,16 +121,16 @@ struct rf_placement_spec {
  * placements with [:FUNCTION[:avalanche]]. `text` may be untrusted.
  * Errors: -EINVAL lists the valid values.
  */
-RF_NODISCARD int rf_placement_spec_parse(const char *text, struct rf_placement_spec *ret_spec,
-                                         struct rf_error *err);
+[[nodiscard]] int rf_placement_spec_parse(const char *text, struct rf_placement_spec *ret_spec,
+                                          struct rf_error *err);
 
 /* A v2 group has this name while a member in its ring has disabled points or pins, so that clients
  * that know neither do not compute owners. It is the same placement, and no spec has this name. */
 #define RF_V2_EXCEPTIONS_NAME "v2_exceptions"
 
 /* rf_placement_spec_parse for the placement that a registry lists for a group. */
-RF_NODISCARD int rf_placement_listed_parse(const char *text, struct rf_placement_spec *ret_spec,
-                                           struct rf_error *err);
+[[nodiscard]] int rf_placement_listed_parse(const char *text, struct rf_placement_spec *ret_spec,
+                                            struct rf_error *err);
 
 /* The name under which a group is listed. Returns `ret_text`. */
 const char *rf_placement_listed_format(struct rf_placement_spec spec, bool has_exceptions,
@@ -180,7 +179,7 @@ static inline bool rf_placement_counts_by_group(enum rf_placement placement)
  * ones may get 0 points, but if any member has a weight, at least one has points. Errors: -ENOMEM,
  * for ring_hash only.
  */
-RF_NODISCARD int rf_placement_spec_count_points(struct rf_placement_spec spec,
-                                                const struct rf_weighted_member *members,
-                                                size_t members_count, uint32_t *ret_counts,
-                                                struct rf_error *err);
+[[nodiscard]] int rf_placement_spec_count_points(struct rf_placement_spec spec,
+                                                 const struct rf_weighted_member *members,
+                                                 size_t members_count, uint32_t *ret_counts,
+                                                 struct rf_error *err);

@@ -53,8 +53,8 @@ void rf_claims_fini(struct rf_claims *claims);
 enum rf_member_source rf_claims_owner(const struct rf_claims *claims, const char *group);
 
 /* If out of memory, it returns false and changes nothing. */
-RF_NODISCARD bool rf_claims_set_owner(struct rf_claims *claims, const char *group,
-                                      enum rf_member_source owner);
+[[nodiscard]] bool rf_claims_set_owner(struct rf_claims *claims, const char *group,
+                                       enum rf_member_source owner);
 
 /* Whether `rival`, with this standing, takes the group from its owner, whose members are in
  * `table`. */
@@ -69,23 +69,23 @@ void rf_claims_visit_winners(struct rf_claims *claims, const struct rf_member_ta
 
 /* Checks whether `source` may add members to the group.
  * Errors: -EEXIST if the group belongs to a source with a higher precedence. */
-RF_NODISCARD int rf_claims_admit(const struct rf_claims *claims, const char *group,
-                                 enum rf_member_source source, struct rf_error *err);
+[[nodiscard]] int rf_claims_admit(const struct rf_claims *claims, const char *group,
+                                  enum rf_member_source source, struct rf_error *err);
 
 /* Checks whether etcd may store the first lease of a group, which takes the group as soon as it has
  * keys. An exclusive member may take it from an import, and any member from its own process.
  * Errors: -EEXIST if it would displace a healthy member of gossip or an import. */
-RF_NODISCARD int rf_claims_admit_first(const struct rf_claims *claims,
-                                       const struct rf_member_table *table,
-                                       const struct rf_member *lease, struct rf_error *err);
+[[nodiscard]] int rf_claims_admit_first(const struct rf_claims *claims,
+                                        const struct rf_member_table *table,
+                                        const struct rf_member *lease, struct rf_error *err);
 
 /* Records or updates a displaced member. `index` is the position of its source in the reconciler's
  * array of sources. A healthy member with an empty id stands for the reservation of an empty group.
  * A duplicate (imports.h) is no conflict, so rf_claims_describe skips it.
  * Returns false if out of memory. */
-RF_NODISCARD bool rf_claims_displace(struct rf_claims *claims, uint8_t index,
-                                     const struct rf_member *member, bool is_drained,
-                                     bool is_duplicate);
+[[nodiscard]] bool rf_claims_displace(struct rf_claims *claims, uint8_t index,
+                                      const struct rf_member *member, bool is_drained,
+                                      bool is_duplicate);
 
 /* Applies one of the registries' own marks to the displaced members with its name. */
 void rf_claims_note_mark(struct rf_claims *claims, const struct rf_mark *mark);

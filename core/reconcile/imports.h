@@ -41,9 +41,9 @@ void rf_imports_fini(struct rf_imports *imports);
 
 /* Applies an event of the import, and reads all its members if an earlier one was lost. Returns
  * false if out of memory. */
-RF_NODISCARD bool rf_imports_apply(struct rf_imports *imports,
-                                   const struct rf_imports_target *target,
-                                   const struct rf_group_event *event, bool has_lost_event);
+[[nodiscard]] bool rf_imports_apply(struct rf_imports *imports,
+                                    const struct rf_imports_target *target,
+                                    const struct rf_group_event *event, bool has_lost_event);
 
 /* Notes that the owner, a mark or another source's member has changed in `group`. NULL stands for
  * all groups. */

@@ -15,7 +15,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/base/log.h"
@@ -104,8 +103,8 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
 /* Checks whether an upsert of `reported` would be accepted now, and that it does not vote against
  * an exclusive group. Changes nothing and logs nothing.
  * Errors: RF_ELIMIT, -EEXIST, -EINVAL. */
-RF_NODISCARD int rf_reconciler_admit(struct rf_reconciler *reconciler,
-                                     const struct rf_member *reported, struct rf_error *err);
+[[nodiscard]] int rf_reconciler_admit(struct rf_reconciler *reconciler,
+                                      const struct rf_member *reported, struct rf_error *err);
 
 /* Decides for each changed group which imported members it lists, and whether it is in panic mode,
  * in which unhealthy members stay in the ring. Call it before each commit of the table. Returns

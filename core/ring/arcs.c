@@ -9,7 +9,6 @@
 #include "core/ring/arcs.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

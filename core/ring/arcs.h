@@ -21,7 +21,7 @@ enum { RF_RING_NO_SLOT = UINT16_MAX }; /* never a valid slot */
  * Computes the shares of a ring if it lacks them, before other threads can see it. NULL is allowed.
  * Errors: -ENOMEM. Cost: O(points), and 36 bytes per layer.
  */
-RF_NODISCARD int rf_ring_add_shares(struct rf_ring *ring, struct rf_error *err);
+[[nodiscard]] int rf_ring_add_shares(struct rf_ring *ring, struct rf_error *err);
 
 /*
  * The positions that `slot` (below rf_ring_slots_count) owns, or 0 if it is free. The ring must
@@ -45,9 +45,9 @@ struct rf_ring_move {
  * Errors: -ENOMEM.
  * Cost: O(points of both rings), and 32 to 128 bytes per pair.
  */
-RF_NODISCARD int rf_ring_diff(const struct rf_ring *before, const struct rf_ring *after,
-                              struct rf_ring_move **ret_moves, size_t *ret_moves_count,
-                              struct rf_error *err);
+[[nodiscard]] int rf_ring_diff(const struct rf_ring *before, const struct rf_ring *after,
+                               struct rf_ring_move **ret_moves, size_t *ret_moves_count,
+                               struct rf_error *err);
 
 /* Receives the positions first..last, and their new owner. Returns false to stop. */
 typedef bool rf_ring_arc_fn(void *user, uint64_t first, uint64_t last, uint16_t to);

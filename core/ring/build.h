@@ -17,8 +17,8 @@ struct rf_ring_builder;
  * Ownership: free *ret_build with rf_ring_builder_free.
  * Errors: -ERANGE too many points; -ENOMEM. Cost: O(layers).
  */
-RF_NODISCARD int rf_ring_builder_new(const struct rf_ring *ring, struct rf_ring_builder **ret_build,
-                                     struct rf_error *err);
+[[nodiscard]] int rf_ring_builder_new(const struct rf_ring *ring,
+                                      struct rf_ring_builder **ret_build, struct rf_error *err);
 
 /*
  * Visits `points_count` points, at least 1, and finishes the member or the run of 1024 lines that
@@ -27,8 +27,8 @@ RF_NODISCARD int rf_ring_builder_new(const struct rf_ring *ring, struct rf_ring_
  * Errors: -EINPROGRESS another step must follow; -EEXIST as for rf_ring_build; -ENOMEM. After any
  * result but -EINPROGRESS, the builder can only be freed.
  */
-RF_NODISCARD int rf_ring_builder_step(struct rf_ring_builder *build, size_t points_count,
-                                      struct rf_ring **ret_ring, struct rf_error *err);
+[[nodiscard]] int rf_ring_builder_step(struct rf_ring_builder *build, size_t points_count,
+                                       struct rf_ring **ret_ring, struct rf_error *err);
 
 /* Abandons a build that is not complete. NULL is allowed. */
 void rf_ring_builder_free(struct rf_ring_builder *build);
@@ -48,8 +48,8 @@ struct rf_ring_patcher *rf_ring_patcher_new(const struct rf_ring *ring,
  * changed points, whose number rf_ring_patch limits. Returns 0 when the patch is complete.
  * Errors: -EINPROGRESS another step must follow; otherwise as for rf_ring_patch_finish.
  */
-RF_NODISCARD int rf_ring_patcher_step(struct rf_ring_patcher *patch, size_t work_max,
-                                      struct rf_error *err);
+[[nodiscard]] int rf_ring_patcher_step(struct rf_ring_patcher *patch, size_t work_max,
+                                       struct rf_error *err);
 
 /* NULL is allowed. */
 void rf_ring_patcher_free(struct rf_ring_patcher *patch);

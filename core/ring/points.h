@@ -20,8 +20,8 @@ int rf_ring_point_compare(const struct rf_ring *ring, const struct rf_ring_point
  * Sorts points.
  * Errors: -EEXIST two members with the same id have equal points.
  */
-RF_NODISCARD int rf_ring_points_sort(const struct rf_ring *ring, struct rf_ring_point *points,
-                                     size_t count, struct rf_error *err);
+[[nodiscard]] int rf_ring_points_sort(const struct rf_ring *ring, struct rf_ring_point *points,
+                                      size_t count, struct rf_error *err);
 
 /* The total number of points of the members in `slots`. NULL means slots 0..slots_count - 1. */
 size_t rf_ring_points_sum(const struct rf_ring *ring, const uint16_t *slots, size_t slots_count);
@@ -31,9 +31,9 @@ size_t rf_ring_points_sum(const struct rf_ring *ring, const uint16_t *slots, siz
  * Ownership: free *ret_points with free(), also on failure. It is NULL if there are no points.
  * Errors: -EEXIST two members with the same id have equal points; -ENOMEM.
  */
-RF_NODISCARD int rf_ring_points_make(const struct rf_ring *ring, const uint16_t *slots,
-                                     size_t slots_count, struct rf_ring_point **ret_points,
-                                     struct rf_error *err);
+[[nodiscard]] int rf_ring_points_make(const struct rf_ring *ring, const uint16_t *slots,
+                                      size_t slots_count, struct rf_ring_point **ret_points,
+                                      struct rf_error *err);
 
 /*
  * Whether the nearest point on either side owns a key. The ring then stores each point at the

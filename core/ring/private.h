@@ -18,7 +18,6 @@
 #pragma once
 
 #include <errno.h>
-#include <stdalign.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -320,7 +319,7 @@ enum {
 /* ---- pins.c ---- */
 
 /* Lists the pins of a new version's pages. False: out of memory. */
-RF_NODISCARD bool rf_ring_add_pins(struct rf_ring *ring);
+[[nodiscard]] bool rf_ring_add_pins(struct rf_ring *ring);
 
 /* The first pin at or after `hash`, without wrapping, or NULL. `ring` may be NULL. */
 const struct rf_ring_point *rf_ring_next_pin(const struct rf_ring *ring, uint64_t hash);
@@ -333,19 +332,19 @@ const struct rf_ring_point *rf_ring_next_pin(const struct rf_ring *ring, uint64_
  * `previous`, including its removed slots. Errors: -ERANGE too many members or points, or replicas
  * out of range; -ENOMEM.
  */
-RF_NODISCARD int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *change,
-                             struct rf_ring **ret_ring, struct rf_error *err);
+[[nodiscard]] int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *change,
+                              struct rf_ring **ret_ring, struct rf_error *err);
 
 /* Gives a new version a block of its own, with uninitialized lines. False: out of memory. */
-RF_NODISCARD bool rf_ring_add_block(struct rf_ring *ring, uint64_t lines_count,
-                                    size_t overflow_count);
+[[nodiscard]] bool rf_ring_add_block(struct rf_ring *ring, uint64_t lines_count,
+                                     size_t overflow_count);
 
 /*
  * Gives a new version the block of `previous`, and an empty overlay for `capacity` lines
  * unless that is 0. False: out of memory.
  */
-RF_NODISCARD bool rf_ring_share_block(struct rf_ring *ring, const struct rf_ring *previous,
-                                      size_t capacity);
+[[nodiscard]] bool rf_ring_share_block(struct rf_ring *ring, const struct rf_ring *previous,
+                                       size_t capacity);
 
 /* Reports that the ring could not be allocated. Returns -ENOMEM. */
 #define rf_ring_fail(points_count, err) \

@@ -16,7 +16,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -54,9 +53,9 @@ static inline const char *rf_ring_member_hash_key(const struct rf_ring_member *m
  * the same id and hash key; -ENOMEM.
  * Cost: O(points), plus sorting each line.
  */
-RF_NODISCARD int rf_ring_build(enum rf_placement placement, const struct rf_ring_member *members,
-                               size_t members_count, struct rf_ring **ret_ring,
-                               struct rf_error *err);
+[[nodiscard]] int rf_ring_build(enum rf_placement placement, const struct rf_ring_member *members,
+                                size_t members_count, struct rf_ring **ret_ring,
+                                struct rf_error *err);
 
 /*
  * Creates the next version of `ring` and its table, without the members in `removed_slots`, which
@@ -74,10 +73,10 @@ RF_NODISCARD int rf_ring_build(enum rf_placement placement, const struct rf_ring
  * rf_ring_can_patch is false. Otherwise as for rf_ring_build. `ret_slots` may have been written.
  * Cost: O(points added and removed), plus copying 8 bytes per slot and 12 per layer.
  */
-RF_NODISCARD int rf_ring_patch(const struct rf_ring *ring, const uint16_t *removed_slots,
-                               size_t removed_count, const struct rf_ring_member *added,
-                               size_t added_count, uint16_t *ret_slots, struct rf_ring **ret_ring,
-                               struct rf_error *err);
+[[nodiscard]] int rf_ring_patch(const struct rf_ring *ring, const uint16_t *removed_slots,
+                                size_t removed_count, const struct rf_ring_member *added,
+                                size_t added_count, uint16_t *ret_slots, struct rf_ring **ret_ring,
+                                struct rf_error *err);
 
 /* A membership change, as for rf_ring_patch. */
 struct rf_ring_change {
@@ -94,12 +93,12 @@ struct rf_ring_change {
  * any case. The second step does not read change->added.
  * Threads: any may take the second step, while `ring` stays allocated and is not patched again.
  */
-RF_NODISCARD int rf_ring_patch_begin(const struct rf_ring *ring,
-                                     const struct rf_ring_change *change, struct rf_ring **ret_next,
-                                     struct rf_error *err);
-RF_NODISCARD int rf_ring_patch_finish(const struct rf_ring *ring,
-                                      const struct rf_ring_change *change, struct rf_ring *next,
-                                      struct rf_error *err);
+[[nodiscard]] int rf_ring_patch_begin(const struct rf_ring *ring,
+                                      const struct rf_ring_change *change,
+                                      struct rf_ring **ret_next, struct rf_error *err);
+[[nodiscard]] int rf_ring_patch_finish(const struct rf_ring *ring,
+                                       const struct rf_ring_change *change, struct rf_ring *next,
+                                       struct rf_error *err);
 
 /* The cost of rf_ring_patch_finish, as the number of points of a build that takes as long. */
 uint64_t rf_ring_patch_work(const struct rf_ring *ring, const struct rf_ring_change *change,
@@ -111,8 +110,8 @@ uint64_t rf_ring_patch_work(const struct rf_ring *ring, const struct rf_ring_cha
  * Errors: -ERANGE too many members or layers, or replicas out of range; -ENOMEM.
  * Cost: O(members changed), plus copying 12 bytes per layer.
  */
-RF_NODISCARD int rf_ring_derive(const struct rf_ring *ring, const struct rf_ring_change *change,
-                                struct rf_ring **ret_ring, struct rf_error *err);
+[[nodiscard]] int rf_ring_derive(const struct rf_ring *ring, const struct rf_ring_change *change,
+                                 struct rf_ring **ret_ring, struct rf_error *err);
 
 /* How many lookups by scan cost as much as building the table of a v2 ring. */
 uint64_t rf_ring_break_even(const struct rf_ring *ring);
@@ -228,7 +227,7 @@ enum rf_ring_form rf_ring_form(const struct rf_ring *ring);
  * Selects a form, for tests and benchmarks. Call it before other threads can see `ring`. Returns
  * false if the CPU or the build does not support the form.
  */
-RF_NODISCARD bool rf_ring_force_form(struct rf_ring *ring, enum rf_ring_form form);
+[[nodiscard]] bool rf_ring_force_form(struct rf_ring *ring, enum rf_ring_form form);
 
 /* Frees a version that no thread can see. NULL is allowed. Threads: see rf_ring_patch. */
 void rf_ring_free(struct rf_ring *ring);

@@ -9,8 +9,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 /*
  * Declares the bool `name`. If it is true, OpenSSL may be called until the end of the enclosing
  * block, which must not wait for anything. Otherwise not even its objects may be freed. Blocks may

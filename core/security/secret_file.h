@@ -12,16 +12,16 @@
 #include "core/base/slice.h"
 
 /* Errors: -EACCES if the path is a regular file that other users may access. */
-RF_NODISCARD int rf_secret_file_check_mode(const char *path, struct rf_error *err);
+[[nodiscard]] int rf_secret_file_check_mode(const char *path, struct rf_error *err);
 
 /* Creates a file, and syncs it. Errors: -EEXIST; other -errno. No new file remains then. */
-RF_NODISCARD int rf_secret_file_create(const char *path, mode_t mode, struct rf_slice contents,
-                                       struct rf_error *err);
+[[nodiscard]] int rf_secret_file_create(const char *path, mode_t mode, struct rf_slice contents,
+                                        struct rf_error *err);
 
 /*
  * Replaces a file atomically, following a symbolic link, and keeps its mode and owner. A file that
  * does not exist gets mode 0600. Of concurrent writers, the last one wins.
  * Errors: -errno. The file is unchanged, unless only the final sync of its directory failed.
  */
-RF_NODISCARD int rf_secret_file_replace(const char *path, struct rf_slice contents,
-                                        struct rf_error *err);
+[[nodiscard]] int rf_secret_file_replace(const char *path, struct rf_slice contents,
+                                         struct rf_error *err);

@@ -16,7 +16,8 @@
 typedef STACK_OF(X509) rf_certificates;
 
 /* Reads a file of certificates or a key, of at most 4 MiB, as rf_text_file_read does. */
-RF_NODISCARD int rf_pem_file_read(const char *path, struct rf_slice *ret_pem, struct rf_error *err);
+[[nodiscard]] int rf_pem_file_read(const char *path, struct rf_slice *ret_pem,
+                                   struct rf_error *err);
 
 /* Parse one or more certificates, and the private key of `certificate`. The caller frees the result
  * with sk_X509_pop_free or EVP_PKEY_free. NULL: `err` has -EINVAL. */
@@ -60,7 +61,7 @@ void rf_tls_files_fini(struct rf_tls_files *files);
 /* For a caller that loads the files itself. If they differ from `contents`, validates them as
  * rf_tls_files_poll does, but does not apply them. Without rf_tls_files_init, they always count as
  * different. Errors: -EINVAL; those of rf_text_file_read. */
-RF_NODISCARD int rf_tls_files_check(struct rf_tls_files *files, struct rf_error *err);
+[[nodiscard]] int rf_tls_files_check(struct rf_tls_files *files, struct rf_error *err);
 
 /*
  * Call it at least once a second. Changed files take effect together, once they have stayed the

@@ -7,7 +7,6 @@
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
-#include <stdbool.h>
 
 /* A system's openssl.cnf may prefer P-384, which is ten times slower. grpcio 1.51 needs P-256. */
 #define RF_TLS_GROUPS "X25519:P-256"

@@ -57,19 +57,19 @@ struct rf_tokens; /* private to tokens.c */
 /* ---- a token ---- */
 
 /* Writes a new token from 32 random bytes. Errors: -EIO. */
-RF_NODISCARD int rf_token_generate(char ret_text[RF_TOKEN_SIZE_MAX + 1], struct rf_error *err);
+[[nodiscard]] int rf_token_generate(char ret_text[RF_TOKEN_SIZE_MAX + 1], struct rf_error *err);
 
 /* A token has 1..RF_TOKEN_SIZE_MAX bytes of the characters in RFC 6750, section 2.1. Errors:
  * -EINVAL. */
-RF_NODISCARD int rf_token_check(struct rf_slice text, struct rf_error *err);
+[[nodiscard]] int rf_token_check(struct rf_slice text, struct rf_error *err);
 
 /* Copies the token in `text`, without the white space around it. Errors: as rf_token_check. */
-RF_NODISCARD int rf_token_parse(const char *text, char ret_text[RF_TOKEN_SIZE_MAX + 1],
-                                struct rf_error *err);
+[[nodiscard]] int rf_token_parse(const char *text, char ret_text[RF_TOKEN_SIZE_MAX + 1],
+                                 struct rf_error *err);
 
 /* Reads the token in a client's file. Errors: those of rf_text_file_read and rf_token_parse. */
-RF_NODISCARD int rf_token_read(const char *path, char ret_text[RF_TOKEN_SIZE_MAX + 1],
-                               struct rf_error *err);
+[[nodiscard]] int rf_token_read(const char *path, char ret_text[RF_TOKEN_SIZE_MAX + 1],
+                                struct rf_error *err);
 
 struct rf_token_hasher; /* private to tokens.c */
 
@@ -79,8 +79,8 @@ struct rf_token_hasher *rf_token_hasher_new(void);
 void rf_token_hasher_free(struct rf_token_hasher *hasher); /* NULL is allowed */
 
 /* SHA-256 of 1..RF_TOKEN_SIZE_MAX bytes. False: out of memory. */
-RF_NODISCARD bool rf_token_hash(struct rf_token_hasher *hasher, struct rf_slice text,
-                                uint8_t ret_hash[RF_TOKEN_HASH_SIZE]);
+[[nodiscard]] bool rf_token_hash(struct rf_token_hasher *hasher, struct rf_slice text,
+                                 uint8_t ret_hash[RF_TOKEN_HASH_SIZE]);
 
 /* False for the names `anonymous` and `dns`. */
 bool rf_token_name_has_hash(const char *name);
@@ -112,16 +112,16 @@ bool rf_patterns_match(struct rf_slice patterns, struct rf_slice group);
  * Ownership: the caller frees *ret_tokens.
  * Errors:    -EINVAL, naming the line; -ENOMEM.
  */
-RF_NODISCARD int rf_tokens_parse(struct rf_slice text, struct rf_tokens **ret_tokens,
-                                 struct rf_error *err);
+[[nodiscard]] int rf_tokens_parse(struct rf_slice text, struct rf_tokens **ret_tokens,
+                                  struct rf_error *err);
 
 /* Validates one line that is neither empty nor a comment. Errors: -EINVAL, -ENOMEM. */
-RF_NODISCARD int rf_tokens_check_line(const char *line, struct rf_error *err);
+[[nodiscard]] int rf_tokens_check_line(const char *line, struct rf_error *err);
 
 /* Reads and parses a file. Errors: also those of rf_text_file_read. The message names the file.
  */
-RF_NODISCARD int rf_tokens_load(const char *path, struct rf_tokens **ret_tokens,
-                                struct rf_error *err);
+[[nodiscard]] int rf_tokens_load(const char *path, struct rf_tokens **ret_tokens,
+                                 struct rf_error *err);
 
 /* NULL is allowed. */
 void rf_tokens_free(struct rf_tokens *tokens);

@@ -136,7 +136,7 @@ int rf_reader_init(struct rf_reader *reader, struct rf_publisher *publisher)
     if (record != nullptr) {
         TSAN_ACQUIRE(record);
     } else {
-        record = aligned_alloc(_Alignof(ck_epoch_record_t), sizeof(*record));
+        record = aligned_alloc(alignof(ck_epoch_record_t), sizeof(*record));
         if (record == nullptr) {
             return -ENOMEM;
         }

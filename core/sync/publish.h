@@ -10,7 +10,6 @@
 
 #include <ck_epoch.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -79,7 +78,7 @@ void rf_publisher_fini(struct rf_publisher *publisher);
  * Threads: any.
  * Errors: -ENOMEM, only if no record can be reused.
  */
-RF_NODISCARD int rf_reader_init(struct rf_reader *reader, struct rf_publisher *publisher);
+[[nodiscard]] int rf_reader_init(struct rf_reader *reader, struct rf_publisher *publisher);
 
 /* Unregisters a reader that is outside a section. Does nothing for a zeroed reader. */
 void rf_reader_fini(struct rf_reader *reader);

@@ -21,11 +21,11 @@ struct rf_queue {
     void **slots;
 
     /* The producer's cache line. */
-    _Alignas(LINE_SIZE) _Atomic(uint64_t) head; /* items ever pushed */
+    alignas(LINE_SIZE) _Atomic(uint64_t) head; /* items ever pushed */
     uint64_t tail_seen;
 
     /* The consumer's cache line. */
-    _Alignas(LINE_SIZE) _Atomic(uint64_t) tail; /* items ever popped */
+    alignas(LINE_SIZE) _Atomic(uint64_t) tail; /* items ever popped */
     uint64_t head_seen;
 };
 

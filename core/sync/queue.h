@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "core/base/error.h"
@@ -20,7 +19,7 @@ struct rf_queue; /* private to queue.c */
  * Creates an empty queue. `capacity` is a power of two, 1..RF_QUEUE_CAPACITY_MAX.
  * Errors: -EINVAL invalid capacity; -ENOMEM. *ret_queue is unchanged on failure.
  */
-RF_NODISCARD int rf_queue_new(size_t capacity, struct rf_queue **ret_queue, struct rf_error *err);
+[[nodiscard]] int rf_queue_new(size_t capacity, struct rf_queue **ret_queue, struct rf_error *err);
 
 /* Both sides must have stopped. Remaining items are not freed: pop them first. NULL is allowed. */
 void rf_queue_free(struct rf_queue *queue);

@@ -55,11 +55,11 @@ struct rf_check_settings rf_check_settings_filled(const struct rf_check_settings
  * ("http://:8082/health") uses its host. A URL may name any host.
  * Errors: -EINVAL; the message quotes `text` and gives the expected form.
  */
-RF_NODISCARD int rf_check_target_parse(const char *text, const struct rf_host_port *service,
-                                       struct rf_check_target *ret_target, struct rf_error *err);
+[[nodiscard]] int rf_check_target_parse(const char *text, const struct rf_host_port *service,
+                                        struct rf_check_target *ret_target, struct rf_error *err);
 
 /* As rf_check_target_parse, but a URL may name only the host of `service`. */
-RF_NODISCARD int rf_check_target_parse_untrusted(const char *text,
-                                                 const struct rf_host_port *service,
-                                                 struct rf_check_target *ret_target,
-                                                 struct rf_error *err);
+[[nodiscard]] int rf_check_target_parse_untrusted(const char *text,
+                                                  const struct rf_host_port *service,
+                                                  struct rf_check_target *ret_target,
+                                                  struct rf_error *err);

@@ -7,14 +7,12 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include "core/base/slice.h"
 
 /* For the enumerations in a member, of which a registry holds very many. */
-#define RF_ONE_BYTE __attribute__((packed))
 
 enum rf_field_type {
     RF_FIELD_TEXT, /* const char *: 1..rf_field_size_max bytes, or NULL */

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "core/value/lease.h"
 
-#include <assert.h>
-
 static_assert(offsetof(struct rf_lease, member) == 0, "the member's rows apply to a lease");
 
 #define FIELD(name_, field, type_, ...)          \

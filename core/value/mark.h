@@ -19,7 +19,7 @@ enum {
 };
 
 /* The values are those of the peer protocol. */
-enum RF_ONE_BYTE rf_mark_kind {
+enum rf_mark_kind : uint8_t {
     RF_MARK_DRAIN,           /* keeps a member out of the ring */
     RF_MARK_WEIGHT,          /* replaces a member's own weight, unless that is 0 */
     RF_MARK_PIN,             /* gives one key to a member */

@@ -12,7 +12,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/base/error.h"
@@ -44,7 +43,7 @@ enum {
 };
 
 /* The values are those of the binary protocol. */
-enum RF_ONE_BYTE rf_member_state {
+enum rf_member_state : uint8_t {
     RF_MEMBER_ALIVE,
     RF_MEMBER_LEAVING,  /* has announced that it will leave, and still serves its keys */
     RF_MEMBER_LEFT,     /* has left gracefully; still listed for a while */
@@ -60,7 +59,7 @@ enum { RF_MEMBER_STATES_COUNT = RF_MEMBER_DRAINING + 1 };
 #define RF_LOAD_MAX RF_FENCING_TOKEN_MAX
 
 /* Why a member has its state and health. The values are those of the binary protocol. */
-enum RF_ONE_BYTE rf_member_reason {
+enum rf_member_reason : uint8_t {
     RF_REASON_REGISTERED,
     RF_REASON_REPLACED,     /* it has taken over from another process or source */
     RF_REASON_RECOVERED,    /* its check passes again */
@@ -76,7 +75,7 @@ enum { RF_MEMBER_REASONS_COUNT = RF_REASON_DRAINED + 1 };
 
 /* How the check of an unhealthy member fails, which decides whether panic mode applies to it. The
  * values are those of the binary and the peer protocol. */
-enum RF_ONE_BYTE rf_failure {
+enum rf_failure : uint8_t {
     RF_FAILURE_ERROR,        /* a refusal, a bad answer, or not stated */
     RF_FAILURE_TIMEOUT,      /* its latest checks have only timed out */
     RF_FAILURE_NEVER_PASSED, /* no check has passed yet, and perhaps none has run */
@@ -375,10 +374,10 @@ bool rf_member_is_equal(const struct rf_member *a, const struct rf_member *b);
 bool rf_member_is_report(const struct rf_member *before, const struct rf_member *after);
 
 /* Validates a set of disabled points, or NULL. Errors: -EINVAL. */
-RF_NODISCARD int rf_member_check_disabled(const char *disabled_points, struct rf_error *err);
+[[nodiscard]] int rf_member_check_disabled(const char *disabled_points, struct rf_error *err);
 
 /*
  * Validates a member.
  * Errors: -EINVAL names the first invalid field.
  */
-RF_NODISCARD int rf_member_check(const struct rf_member *member, struct rf_error *err);
+[[nodiscard]] int rf_member_check(const struct rf_member *member, struct rf_error *err);

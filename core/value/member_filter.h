@@ -21,8 +21,8 @@ struct rf_member_filter {
  * for running members, and "drained" for those that an operator has drained.
  * Errors: -EINVAL an unknown or empty name.
  */
-RF_NODISCARD int rf_member_filter_add_states(struct rf_member_filter *filter, struct rf_slice names,
-                                             struct rf_error *err);
+[[nodiscard]] int rf_member_filter_add_states(struct rf_member_filter *filter,
+                                              struct rf_slice names, struct rf_error *err);
 
 /* Whether it selects by state or metadata. */
 static inline bool rf_member_filter_is_set(const struct rf_member_filter *filter)

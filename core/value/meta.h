@@ -48,23 +48,23 @@ struct rf_meta_pair {
 };
 
 /* Validates one pair, apart from its size. Errors: -EINVAL. */
-RF_NODISCARD int rf_meta_pair_check(struct rf_meta_pair pair, struct rf_error *err);
+[[nodiscard]] int rf_meta_pair_check(struct rf_meta_pair pair, struct rf_error *err);
 
 /* Splits a user's "KEY=VALUE" at the first "=". *ret_pair borrows from `text`. Errors: -EINVAL. */
-RF_NODISCARD int rf_meta_pair_parse(const char *text, struct rf_meta_pair *ret_pair,
-                                    struct rf_error *err);
+[[nodiscard]] int rf_meta_pair_parse(const char *text, struct rf_meta_pair *ret_pair,
+                                     struct rf_error *err);
 
 /*
  * Sorts `pairs` in place and writes their canonical string to `buffer`. *ret_meta is `buffer`, or
  * NULL if `count` is 0.
  * Errors: -EINVAL an invalid or duplicate key, an invalid value, or a limit above.
  */
-RF_NODISCARD int rf_meta_build(struct rf_meta_pair *pairs, size_t count,
-                               char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
-                               struct rf_error *err);
+[[nodiscard]] int rf_meta_build(struct rf_meta_pair *pairs, size_t count,
+                                char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
+                                struct rf_error *err);
 
 /* Validates a string from outside. NULL is valid, "" is not. Errors: -EINVAL. */
-RF_NODISCARD int rf_meta_check(const char *meta, struct rf_error *err);
+[[nodiscard]] int rf_meta_check(const char *meta, struct rf_error *err);
 
 /*
  * Reads the pair at *at and advances *at. Returns false at the end, and if *at is NULL.
@@ -101,7 +101,7 @@ struct rf_slice rf_meta_handover_status(const char *meta);
 bool rf_meta_has_handover_version(const char *meta);
 
 /* Validates the name of a zone, which may be empty. Errors: -EINVAL. */
-RF_NODISCARD int rf_zone_check(struct rf_slice zone, struct rf_error *err);
+[[nodiscard]] int rf_zone_check(struct rf_slice zone, struct rf_error *err);
 
 /* The next weight, 0..65535, or RF_NO_NEXT_WEIGHT if its pair is absent or has another value. */
 int32_t rf_meta_next_weight(const char *meta);
@@ -121,17 +121,17 @@ const char *rf_meta_add_percent(const char *meta, const char *key, uint32_t perc
  * `buffer`; the result is as for rf_meta_build.
  * Errors: -EINVAL `meta` has that key itself, or no room for it.
  */
-RF_NODISCARD int rf_meta_add_next_weight(const char *meta, int32_t next_weight,
-                                         char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
-                                         struct rf_error *err);
+[[nodiscard]] int rf_meta_add_next_weight(const char *meta, int32_t next_weight,
+                                          char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
+                                          struct rf_error *err);
 
 /* The same, and adds the status and the problem of an exclusive member unless they are NULL. */
-RF_NODISCARD int rf_meta_add_handover(const char *meta, int32_t next_weight, const char *status,
-                                      const char *problem, char buffer[RF_META_TEXT_SIZE],
-                                      const char **ret_meta, struct rf_error *err);
+[[nodiscard]] int rf_meta_add_handover(const char *meta, int32_t next_weight, const char *status,
+                                       const char *problem, char buffer[RF_META_TEXT_SIZE],
+                                       const char **ret_meta, struct rf_error *err);
 
 /* Adds those pairs of an exclusive member that never change, in the same way.
  * Errors: -EINVAL `meta` has one of that member's keys, or no room for all of them. */
-RF_NODISCARD int rf_meta_add_exclusive(const char *meta, bool has_secret,
-                                       char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
-                                       struct rf_error *err);
+[[nodiscard]] int rf_meta_add_exclusive(const char *meta, bool has_secret,
+                                        char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
+                                        struct rf_error *err);

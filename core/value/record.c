@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "core/value/record.h"
 
-#include <assert.h>
-#include <stdalign.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>

@@ -8,13 +8,12 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/value/field.h"
 
 /* How a member has registered. The values are those of the binary protocol. */
-enum RF_ONE_BYTE rf_member_source {
+enum rf_member_source : uint8_t {
     RF_MEMBER_GOSSIP,
     RF_MEMBER_LEASE,
     RF_MEMBER_ETCD, /* by a lease that is stored in etcd, or by a key of its own */

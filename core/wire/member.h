@@ -47,9 +47,9 @@ size_t rf_wire_member_encode(uint8_t out[RF_WIRE_MEMBER_SIZE_MAX], const struct 
 size_t rf_wire_member_decode(struct rf_slice bytes, struct rf_wire_member *ret);
 
 /* `op` is RF_WIRE_REGISTER, RF_WIRE_DEREGISTER or its variant. Errors: RF_EMALFORMED. */
-RF_NODISCARD int rf_wire_lease_request_decode(uint8_t op, const uint8_t *payload, size_t size,
-                                              struct rf_wire_lease_request *ret,
-                                              struct rf_error *err);
+[[nodiscard]] int rf_wire_lease_request_decode(uint8_t op, const uint8_t *payload, size_t size,
+                                               struct rf_wire_lease_request *ret,
+                                               struct rf_error *err);
 
 /* The operation that carries a PUT or DELETE. */
 enum rf_wire_op rf_wire_lease_op(const struct rf_lease_request *request);
@@ -63,5 +63,5 @@ size_t rf_wire_lease_reply_encode(uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX], enu
                                   uint32_t request_id, const struct rf_wire_lease_reply *reply);
 
 /* Errors: RF_EMALFORMED. */
-RF_NODISCARD int rf_wire_lease_reply_decode(const uint8_t *payload, size_t size,
-                                            struct rf_wire_lease_reply *ret, struct rf_error *err);
+[[nodiscard]] int rf_wire_lease_reply_decode(const uint8_t *payload, size_t size,
+                                             struct rf_wire_lease_reply *ret, struct rf_error *err);

@@ -21,7 +21,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -170,7 +169,7 @@ extern const uint8_t rf_wire_preface[RF_WIRE_PREFACE_SIZE];
  * connection to that protocol; RF_EVERSION unsupported version: reply with RF_WIRE_NONE,
  * RF_WIRE_UNSUPPORTED, request id 0 and the message in `err`, then close.
  */
-RF_NODISCARD int rf_wire_preface_check(const uint8_t *data, size_t size, struct rf_error *err);
+[[nodiscard]] int rf_wire_preface_check(const uint8_t *data, size_t size, struct rf_error *err);
 
 /* ---- header ---- */
 
@@ -212,8 +211,8 @@ int rf_wire_reject_group(const uint8_t *payload, size_t size, struct rf_error *e
  * Errors: RF_EMALFORMED operation 0, or non-zero status or reserved bits; RF_ELIMIT the frame is
  * too large.
  */
-RF_NODISCARD static inline int rf_wire_request_header_check(const struct rf_wire_header *header,
-                                                            struct rf_error *err)
+[[nodiscard]] static inline int rf_wire_request_header_check(const struct rf_wire_header *header,
+                                                             struct rf_error *err)
 {
     if (RF_UNLIKELY(header->op == RF_WIRE_NONE || (header->status | header->reserved) != 0 ||
                     header->payload_size > RF_WIRE_REQUEST_SIZE_MAX - RF_WIRE_HEADER_SIZE)) {
@@ -226,8 +225,8 @@ RF_NODISCARD static inline int rf_wire_request_header_check(const struct rf_wire
  * Validates a reply header. On failure the connection is unusable.
  * Errors: RF_EMALFORMED non-zero reserved bits; RF_ELIMIT the frame is too large.
  */
-RF_NODISCARD int rf_wire_reply_header_check(const struct rf_wire_header *header,
-                                            struct rf_error *err);
+[[nodiscard]] int rf_wire_reply_header_check(const struct rf_wire_header *header,
+                                             struct rf_error *err);
 
 /*
  * ---- requests: decoders ----
@@ -241,9 +240,9 @@ struct rf_wire_match_request {
     struct rf_slice key;   /* may be empty */
 };
 
-RF_NODISCARD static inline int rf_wire_match_request_decode(const uint8_t *payload, size_t size,
-                                                            struct rf_wire_match_request *ret,
-                                                            struct rf_error *err)
+[[nodiscard]] static inline int rf_wire_match_request_decode(const uint8_t *payload, size_t size,
+                                                             struct rf_wire_match_request *ret,
+                                                             struct rf_error *err)
 {
     if (RF_UNLIKELY(size < 2 || payload[0] == 0 || (size_t)payload[0] + 1 > size)) {
         return rf_wire_reject_group(payload, size, err);
@@ -270,8 +269,8 @@ static inline bool rf_match_options_are_plain(const struct rf_match_options *opt
 }
 
 /* Errors: -EINVAL names the invalid option. */
-RF_NODISCARD int rf_match_options_check(const struct rf_match_options *options,
-                                        struct rf_error *err);
+[[nodiscard]] int rf_match_options_check(const struct rf_match_options *options,
+                                         struct rf_error *err);
 
 struct rf_wire_match_with_request {
     struct rf_slice group;
@@ -279,9 +278,9 @@ struct rf_wire_match_with_request {
     struct rf_match_options options;
 };
 
-RF_NODISCARD int rf_wire_match_with_request_decode(const uint8_t *payload, size_t size,
-                                                   struct rf_wire_match_with_request *ret,
-                                                   struct rf_error *err);
+[[nodiscard]] int rf_wire_match_with_request_decode(const uint8_t *payload, size_t size,
+                                                    struct rf_wire_match_with_request *ret,
+                                                    struct rf_error *err);
 
 struct rf_wire_match_many_request {
     struct rf_slice group;
@@ -291,14 +290,14 @@ struct rf_wire_match_many_request {
 };
 
 /* Validates everything but the keys, for callers that read them with rf_wire_keys_take. */
-RF_NODISCARD int rf_wire_match_many_head_decode(const uint8_t *payload, size_t size,
-                                                struct rf_wire_match_many_request *ret,
-                                                struct rf_error *err);
+[[nodiscard]] int rf_wire_match_many_head_decode(const uint8_t *payload, size_t size,
+                                                 struct rf_wire_match_many_request *ret,
+                                                 struct rf_error *err);
 
 /* Also validates all keys, so that iterating cannot fail. */
-RF_NODISCARD int rf_wire_match_many_request_decode(const uint8_t *payload, size_t size,
-                                                   struct rf_wire_match_many_request *ret,
-                                                   struct rf_error *err);
+[[nodiscard]] int rf_wire_match_many_request_decode(const uint8_t *payload, size_t size,
+                                                    struct rf_wire_match_many_request *ret,
+                                                    struct rf_error *err);
 
 /* Returns the next key of a validated request, or false at the end. */
 static inline bool rf_wire_keys_next(struct rf_wire_cursor *keys, struct rf_slice *ret_key)
@@ -329,28 +328,28 @@ struct rf_wire_owners_request {
     uint16_t count; /* how many owners: 1..RF_WIRE_OWNERS_MAX */
 };
 
-RF_NODISCARD int rf_wire_owners_request_decode(const uint8_t *payload, size_t size,
-                                               struct rf_wire_owners_request *ret,
-                                               struct rf_error *err);
+[[nodiscard]] int rf_wire_owners_request_decode(const uint8_t *payload, size_t size,
+                                                struct rf_wire_owners_request *ret,
+                                                struct rf_error *err);
 
 struct rf_wire_members_request {
     struct rf_slice group;
     struct rf_slice after; /* members whose id is greater; empty: from the start */
 };
 
-RF_NODISCARD int rf_wire_members_request_decode(const uint8_t *payload, size_t size,
-                                                struct rf_wire_members_request *ret,
-                                                struct rf_error *err);
+[[nodiscard]] int rf_wire_members_request_decode(const uint8_t *payload, size_t size,
+                                                 struct rf_wire_members_request *ret,
+                                                 struct rf_error *err);
 
 /* GROUPS: the page starts after the name *ret_after, or at the beginning if that is empty. */
-RF_NODISCARD int rf_wire_groups_request_decode(const uint8_t *payload, size_t size,
-                                               struct rf_slice *ret_after, struct rf_error *err);
+[[nodiscard]] int rf_wire_groups_request_decode(const uint8_t *payload, size_t size,
+                                                struct rf_slice *ret_after, struct rf_error *err);
 
 /* INFO has no payload. */
-RF_NODISCARD int rf_wire_info_request_decode(size_t size, struct rf_error *err);
+[[nodiscard]] int rf_wire_info_request_decode(size_t size, struct rf_error *err);
 
 /* PING may have any payload up to its limit. Echo it with rf_wire_frame_encode. */
-RF_NODISCARD int rf_wire_ping_request_decode(size_t size, struct rf_error *err);
+[[nodiscard]] int rf_wire_ping_request_decode(size_t size, struct rf_error *err);
 
 struct rf_wire_watch_request {
     struct rf_slice group;
@@ -358,9 +357,9 @@ struct rf_wire_watch_request {
     uint64_t version;  /* the group version of the last update, from which the watch resumes */
 };
 
-RF_NODISCARD int rf_wire_watch_request_decode(const uint8_t *payload, size_t size,
-                                              struct rf_wire_watch_request *ret,
-                                              struct rf_error *err);
+[[nodiscard]] int rf_wire_watch_request_decode(const uint8_t *payload, size_t size,
+                                               struct rf_wire_watch_request *ret,
+                                               struct rf_error *err);
 
 /*
  * ---- requests: encoders ----
@@ -472,7 +471,7 @@ static inline size_t rf_wire_match_reply_encode(uint8_t *out, size_t out_size, u
 
 /* An owner that is pre-encoded as in a MATCH reply: the id's length, the id and the address. */
 struct rf_wire_owner_short {
-    _Alignas(64) uint16_t size;                  /* used in `bytes`; 0: the owner does not fit */
+    alignas(64) uint16_t size;                   /* used in `bytes`; 0: the owner does not fit */
     uint8_t bytes[RF_WIRE_OWNER_SHORT_SIZE_MAX]; /* zeros from `size` on */
 };
 
@@ -542,17 +541,18 @@ struct rf_wire_list {
  * RF_WIRE_PAGE_SIZE_MAX and add entries until -ENOBUFS. An owners reply
  * always fits RF_WIRE_OWNERS_REPLY_SIZE_MAX.
  */
-RF_NODISCARD int rf_wire_owners_reply_begin(struct rf_wire_list *list, uint8_t *out,
-                                            size_t out_size, enum rf_wire_op op,
-                                            uint32_t request_id, uint64_t version);
-RF_NODISCARD int rf_wire_members_reply_begin(struct rf_wire_list *list, uint8_t *out,
+[[nodiscard]] int rf_wire_owners_reply_begin(struct rf_wire_list *list, uint8_t *out,
+                                             size_t out_size, enum rf_wire_op op,
+                                             uint32_t request_id, uint64_t version);
+[[nodiscard]] int rf_wire_members_reply_begin(struct rf_wire_list *list, uint8_t *out,
+                                              size_t out_size, uint32_t request_id,
+                                              uint64_t version, uint64_t digest,
+                                              struct rf_slice placement);
+[[nodiscard]] int rf_wire_groups_reply_begin(struct rf_wire_list *list, uint8_t *out,
                                              size_t out_size, uint32_t request_id, uint64_t version,
-                                             uint64_t digest, struct rf_slice placement);
-RF_NODISCARD int rf_wire_groups_reply_begin(struct rf_wire_list *list, uint8_t *out,
-                                            size_t out_size, uint32_t request_id, uint64_t version,
-                                            uint64_t digest);
-RF_NODISCARD int rf_wire_info_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t out_size,
-                                          uint32_t request_id);
+                                             uint64_t digest);
+[[nodiscard]] int rf_wire_info_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t out_size,
+                                           uint32_t request_id);
 
 /* The head of each page of a watch update. */
 struct rf_wire_watch_head {
@@ -567,27 +567,27 @@ struct rf_wire_watch_head {
     struct rf_slice placement; /* the group's placement; changes only with a snapshot */
 };
 
-RF_NODISCARD int rf_wire_watch_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t out_size,
-                                           uint32_t request_id,
-                                           const struct rf_wire_watch_head *head);
+[[nodiscard]] int rf_wire_watch_reply_begin(struct rf_wire_list *list, uint8_t *out,
+                                            size_t out_size, uint32_t request_id,
+                                            const struct rf_wire_watch_head *head);
 
 /*
  * These append one entry.
  * Errors: -ENOBUFS it does not fit, and the list is unchanged.
  */
-RF_NODISCARD int rf_wire_owners_reply_add(struct rf_wire_list *list,
-                                          const struct rf_wire_owner *owner);
-RF_NODISCARD int rf_wire_members_reply_add(struct rf_wire_list *list,
-                                           const struct rf_member *member);
-RF_NODISCARD int rf_wire_groups_reply_add(struct rf_wire_list *list,
-                                          const struct rf_wire_group *group);
-RF_NODISCARD int rf_wire_info_reply_add_text(struct rf_wire_list *list, const char *name,
-                                             const char *text);
-RF_NODISCARD int rf_wire_info_reply_add_u64(struct rf_wire_list *list, const char *name,
-                                            uint64_t value);
-RF_NODISCARD int rf_wire_watch_reply_add_member(struct rf_wire_list *list,
-                                                const struct rf_member *member);
-RF_NODISCARD int rf_wire_watch_reply_add_removed(struct rf_wire_list *list, struct rf_slice id);
+[[nodiscard]] int rf_wire_owners_reply_add(struct rf_wire_list *list,
+                                           const struct rf_wire_owner *owner);
+[[nodiscard]] int rf_wire_members_reply_add(struct rf_wire_list *list,
+                                            const struct rf_member *member);
+[[nodiscard]] int rf_wire_groups_reply_add(struct rf_wire_list *list,
+                                           const struct rf_wire_group *group);
+[[nodiscard]] int rf_wire_info_reply_add_text(struct rf_wire_list *list, const char *name,
+                                              const char *text);
+[[nodiscard]] int rf_wire_info_reply_add_u64(struct rf_wire_list *list, const char *name,
+                                             uint64_t value);
+[[nodiscard]] int rf_wire_watch_reply_add_member(struct rf_wire_list *list,
+                                                 const struct rf_member *member);
+[[nodiscard]] int rf_wire_watch_reply_add_removed(struct rf_wire_list *list, struct rf_slice id);
 
 /*
  * Writes an owner as an entry of a list, where the address has a length prefix too, and returns the
@@ -650,11 +650,11 @@ struct rf_wire_match_reply {
     struct rf_wire_owner owner;
 };
 
-RF_NODISCARD int rf_wire_match_reply_decode(const uint8_t *payload, size_t size,
-                                            struct rf_wire_match_reply *ret, struct rf_error *err);
+[[nodiscard]] int rf_wire_match_reply_decode(const uint8_t *payload, size_t size,
+                                             struct rf_wire_match_reply *ret, struct rf_error *err);
 
-RF_NODISCARD int rf_wire_choice_decode(const uint8_t *payload, size_t size,
-                                       struct rf_wire_choice *ret, struct rf_error *err);
+[[nodiscard]] int rf_wire_choice_decode(const uint8_t *payload, size_t size,
+                                        struct rf_wire_choice *ret, struct rf_error *err);
 
 /* MATCH_MANY: one owner per key, in order. OWNERS: distinct members, starting with the owner. */
 struct rf_wire_owners_reply {
@@ -663,9 +663,9 @@ struct rf_wire_owners_reply {
     struct rf_wire_cursor owners;
 };
 
-RF_NODISCARD int rf_wire_owners_reply_decode(const uint8_t *payload, size_t size,
-                                             struct rf_wire_owners_reply *ret,
-                                             struct rf_error *err);
+[[nodiscard]] int rf_wire_owners_reply_decode(const uint8_t *payload, size_t size,
+                                              struct rf_wire_owners_reply *ret,
+                                              struct rf_error *err);
 bool rf_wire_owners_next(struct rf_wire_cursor *owners, struct rf_wire_owner *ret_owner);
 
 /* One page of a group's members. `version`, `digest` and `placement` describe the whole group. */
@@ -678,9 +678,9 @@ struct rf_wire_members_reply {
     struct rf_slice placement;
 };
 
-RF_NODISCARD int rf_wire_members_reply_decode(const uint8_t *payload, size_t size,
-                                              struct rf_wire_members_reply *ret,
-                                              struct rf_error *err);
+[[nodiscard]] int rf_wire_members_reply_decode(const uint8_t *payload, size_t size,
+                                               struct rf_wire_members_reply *ret,
+                                               struct rf_error *err);
 bool rf_wire_members_next(struct rf_wire_cursor *members, struct rf_wire_member *ret_member);
 
 /* One page of the list of groups. `version` and `digest` describe the whole catalog. */
@@ -692,9 +692,9 @@ struct rf_wire_groups_reply {
     struct rf_wire_cursor groups; /* names strictly ascending */
 };
 
-RF_NODISCARD int rf_wire_groups_reply_decode(const uint8_t *payload, size_t size,
-                                             struct rf_wire_groups_reply *ret,
-                                             struct rf_error *err);
+[[nodiscard]] int rf_wire_groups_reply_decode(const uint8_t *payload, size_t size,
+                                              struct rf_wire_groups_reply *ret,
+                                              struct rf_error *err);
 bool rf_wire_groups_next(struct rf_wire_cursor *groups, struct rf_wire_group *ret_group);
 
 struct rf_wire_info_reply {
@@ -702,8 +702,8 @@ struct rf_wire_info_reply {
     struct rf_wire_cursor entries;
 };
 
-RF_NODISCARD int rf_wire_info_reply_decode(const uint8_t *payload, size_t size,
-                                           struct rf_wire_info_reply *ret, struct rf_error *err);
+[[nodiscard]] int rf_wire_info_reply_decode(const uint8_t *payload, size_t size,
+                                            struct rf_wire_info_reply *ret, struct rf_error *err);
 bool rf_wire_info_next(struct rf_wire_cursor *entries, struct rf_wire_info *ret_entry);
 
 /* One page of a watch update. */
@@ -714,7 +714,7 @@ struct rf_wire_watch_reply {
     struct rf_wire_cursor changes;
 };
 
-RF_NODISCARD int rf_wire_watch_reply_decode(const uint8_t *payload, size_t size,
-                                            struct rf_wire_watch_reply *ret, struct rf_error *err);
+[[nodiscard]] int rf_wire_watch_reply_decode(const uint8_t *payload, size_t size,
+                                             struct rf_wire_watch_reply *ret, struct rf_error *err);
 /* Gives an added or changed member, or a removed member, of which only the id is set. */
 bool rf_wire_watch_next(struct rf_wire_cursor *changes, struct rf_wire_member *ret_change);

@@ -18,6 +18,6 @@ struct rf_data_dir {
  * Ownership: release it with rf_data_dir_close.
  * Errors: -EBUSY another process holds the lock; other -errno. The text names the directory.
  */
-RF_NODISCARD int rf_data_dir_open(const char *path, struct rf_data_dir *ret_dir,
-                                  struct rf_error *err);
+[[nodiscard]] int rf_data_dir_open(const char *path, struct rf_data_dir *ret_dir,
+                                   struct rf_error *err);
 void rf_data_dir_close(struct rf_data_dir *dir);

@@ -19,8 +19,8 @@ enum {
  * the key size.
  * Errors: -EINVAL; the text never includes the key.
  */
-RF_NODISCARD int rf_key_parse(const char *text, size_t text_size, uint8_t *ret_key,
-                              struct rf_error *err);
+[[nodiscard]] int rf_key_parse(const char *text, size_t text_size, uint8_t *ret_key,
+                               struct rf_error *err);
 
 /* What a node with keys does. Nodes of adjacent steps interoperate, and so do a node without keys
  * and one with RF_ENCRYPTION_ACCEPT. These are memberlist's GossipVerifyIncoming and
@@ -35,8 +35,8 @@ enum rf_encryption {
 extern const char *const rf_encryption_names[];
 
 /* Errors: -EINVAL, with the allowed names. */
-RF_NODISCARD int rf_encryption_parse(const char *name, enum rf_encryption *ret_encryption,
-                                     struct rf_error *err);
+[[nodiscard]] int rf_encryption_parse(const char *name, enum rf_encryption *ret_encryption,
+                                      struct rf_error *err);
 
 /* How a node keeps its keys, and so whether a query can change them. */
 enum rf_key_store {

@@ -10,7 +10,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -109,8 +108,8 @@ struct rf_gossip_settings {
 
 /* "lan", "wan", "local", NULL. Errors: -EINVAL, the text lists the valid names. */
 extern const char *const rf_gossip_profile_names[RF_GOSSIP_PROFILES_COUNT + 1];
-RF_NODISCARD int rf_gossip_profile_parse(const char *name, enum rf_gossip_profile *ret_profile,
-                                         struct rf_error *err);
+[[nodiscard]] int rf_gossip_profile_parse(const char *name, enum rf_gossip_profile *ret_profile,
+                                          struct rf_error *err);
 
 /* ---- macros for the state machines' configuration ---- */
 
@@ -142,8 +141,8 @@ struct rf_setting_range {
 };
 
 /* Errors: -EINVAL, "gossip option probe-timeout=0: allowed 1ms..1h". */
-RF_NODISCARD int rf_settings_check(const struct rf_setting_range *ranges, size_t count,
-                                   struct rf_error *err);
+[[nodiscard]] int rf_settings_check(const struct rf_setting_range *ranges, size_t count,
+                                    struct rf_error *err);
 
 /* Formats a value in the table's units as an option would give it. Returns `ret_text`. */
 const char *rf_setting_format(const struct rf_gossip_setting_info *info, uint64_t value,

@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/base/error.h"
@@ -137,13 +136,13 @@ struct rf_message {
  * Errors: RF_EMALFORMED truncated or invalid; RF_ELIMIT unacceptable name, metadata, address or
  *         version vector; RF_EUNSUPPORTED a type not listed above.
  */
-RF_NODISCARD int rf_message_decode(struct rf_slice bytes, struct rf_message *ret_message);
+[[nodiscard]] int rf_message_decode(struct rf_slice bytes, struct rf_message *ret_message);
 
 /*
  * Appends the message with its type byte, and returns its size.
  * Errors: -ENOBUFS it does not fit; the packer is unchanged.
  */
-RF_NODISCARD int rf_message_encode(const struct rf_message *message, struct rf_packer *packer);
+[[nodiscard]] int rf_message_encode(const struct rf_message *message, struct rf_packer *packer);
 
 /* ---- compound ---- */
 
@@ -157,7 +156,7 @@ struct rf_compound {
  * Opens a compound message, including its type byte.
  * Errors: RF_EMALFORMED the length table is missing or truncated.
  */
-RF_NODISCARD int rf_compound_open(struct rf_slice bytes, struct rf_compound *ret_compound);
+[[nodiscard]] int rf_compound_open(struct rf_slice bytes, struct rf_compound *ret_compound);
 
 /* Returns the next part, or false at the end or at a truncated part. rf_compound_left then gives
  * the number of parts lost. */
@@ -196,21 +195,21 @@ struct rf_user_msg_header {
 };
 
 /* Appends the type byte and header. The node states and the user state must follow. */
-RF_NODISCARD int rf_push_pull_header_encode(const struct rf_push_pull_header *header,
+[[nodiscard]] int rf_push_pull_header_encode(const struct rf_push_pull_header *header,
+                                             struct rf_packer *packer);
+[[nodiscard]] int rf_push_node_state_encode(const struct rf_push_node_state *state,
                                             struct rf_packer *packer);
-RF_NODISCARD int rf_push_node_state_encode(const struct rf_push_node_state *state,
-                                           struct rf_packer *packer);
 /* Appends a complete user message for a stream: type byte, header, body. */
-RF_NODISCARD int rf_user_msg_encode(struct rf_slice body, struct rf_packer *packer);
+[[nodiscard]] int rf_user_msg_encode(struct rf_slice body, struct rf_packer *packer);
 
 /*
  * Decode a header that follows its type byte, or a node state.
  * Errors: as rf_unpack_struct. After RF_ELIMIT, reject the stream for a header, but only skip a
  *         node state.
  */
-RF_NODISCARD int rf_push_pull_header_decode(struct rf_unpacker *unpacker,
-                                            struct rf_push_pull_header *ret_header);
-RF_NODISCARD int rf_push_node_state_decode(struct rf_unpacker *unpacker,
-                                           struct rf_push_node_state *ret_state);
-RF_NODISCARD int rf_user_msg_header_decode(struct rf_unpacker *unpacker,
-                                           struct rf_user_msg_header *ret_header);
+[[nodiscard]] int rf_push_pull_header_decode(struct rf_unpacker *unpacker,
+                                             struct rf_push_pull_header *ret_header);
+[[nodiscard]] int rf_push_node_state_decode(struct rf_unpacker *unpacker,
+                                            struct rf_push_node_state *ret_state);
+[[nodiscard]] int rf_user_msg_header_decode(struct rf_unpacker *unpacker,
+                                            struct rf_user_msg_header *ret_header);

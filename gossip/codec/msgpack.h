@@ -10,7 +10,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -62,7 +61,7 @@ void rf_pack_byte(struct rf_packer *packer, uint8_t byte);
  * Ends an encoding that started at offset `start`, and returns its size.
  * Errors: -ENOBUFS it did not fit; the packer is rolled back to `start`.
  */
-RF_NODISCARD int rf_packer_end(struct rf_packer *packer, size_t start);
+[[nodiscard]] int rf_packer_end(struct rf_packer *packer, size_t start);
 
 /* ---- reading ---- */
 
@@ -90,16 +89,16 @@ static inline size_t rf_unpacker_left(const struct rf_unpacker *unpacker)
 }
 
 /* Reads an integer from 0 to `limit` in any encoding, including signed ones. */
-RF_NODISCARD int rf_unpack_uint(struct rf_unpacker *unpacker, uint64_t limit, uint64_t *ret_value);
-RF_NODISCARD int rf_unpack_bool(struct rf_unpacker *unpacker, bool *ret_value);
+[[nodiscard]] int rf_unpack_uint(struct rf_unpacker *unpacker, uint64_t limit, uint64_t *ret_value);
+[[nodiscard]] int rf_unpack_bool(struct rf_unpacker *unpacker, bool *ret_value);
 /* raw, str8 or bin of at most `size_max` bytes; borrowed from the input. */
-RF_NODISCARD int rf_unpack_raw(struct rf_unpacker *unpacker, size_t size_max,
-                               struct rf_slice *ret_value);
+[[nodiscard]] int rf_unpack_raw(struct rf_unpacker *unpacker, size_t size_max,
+                                struct rf_slice *ret_value);
 /* Opens an array or map. Returns RF_EMORE if the remaining bytes cannot hold its entries. */
-RF_NODISCARD int rf_unpack_array(struct rf_unpacker *unpacker, uint32_t *ret_count);
-RF_NODISCARD int rf_unpack_map(struct rf_unpacker *unpacker, uint32_t *ret_count);
+[[nodiscard]] int rf_unpack_array(struct rf_unpacker *unpacker, uint32_t *ret_count);
+[[nodiscard]] int rf_unpack_map(struct rf_unpacker *unpacker, uint32_t *ret_count);
 /* Skips one value of any type, including nested values. */
-RF_NODISCARD int rf_unpack_skip(struct rf_unpacker *unpacker);
+[[nodiscard]] int rf_unpack_skip(struct rf_unpacker *unpacker);
 /* Whether the next value is nil; false at the end of the input. */
 bool rf_unpack_is_nil(const struct rf_unpacker *unpacker);
 
@@ -162,8 +161,8 @@ void rf_pack_struct(struct rf_packer *packer, const struct rf_pack_fields *field
  * are skipped, the last duplicate key wins, and missing fields stay zero.
  * Errors: as for the reader. After RF_ELIMIT the struct has been consumed, but must not be used.
  */
-RF_NODISCARD int rf_unpack_struct(struct rf_unpacker *unpacker, const struct rf_pack_fields *fields,
-                                  void *ret_value);
+[[nodiscard]] int rf_unpack_struct(struct rf_unpacker *unpacker,
+                                   const struct rf_pack_fields *fields, void *ret_value);
 
 /* ---- cursors over encoded arrays and maps ---- */
 
@@ -188,5 +187,5 @@ bool rf_cursor_next_pair(struct rf_cursor *cursor, struct rf_slice *ret_key,
 bool rf_cursor_next_uint(struct rf_cursor *cursor, struct rf_slice *ret_key, uint64_t *ret_value);
 
 /* Writes an array of raws: Filters, Keys, LeftMembers. Returns its size or -ENOBUFS. */
-RF_NODISCARD int rf_pack_raws(struct rf_packer *packer, const struct rf_slice *values,
-                              size_t count);
+[[nodiscard]] int rf_pack_raws(struct rf_packer *packer, const struct rf_slice *values,
+                               size_t count);

@@ -9,7 +9,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/base/error.h"
@@ -149,15 +148,16 @@ struct rf_serf_message {
  * Errors: RF_EMALFORMED truncated or invalid; RF_ELIMIT a name or number is over a limit;
  *         RF_EUNSUPPORTED unknown type.
  */
-RF_NODISCARD int rf_serf_message_decode(struct rf_slice bytes, struct rf_serf_message *ret_message);
+[[nodiscard]] int rf_serf_message_decode(struct rf_slice bytes,
+                                         struct rf_serf_message *ret_message);
 
 /*
  * Appends the message with Serf's type byte, but without memberlist's user type (08), and returns
  * its size. Encoded lists and maps are copied verbatim.
  * Errors: -ENOBUFS it does not fit; the packer is unchanged.
  */
-RF_NODISCARD int rf_serf_message_encode(const struct rf_serf_message *message,
-                                        struct rf_packer *packer);
+[[nodiscard]] int rf_serf_message_encode(const struct rf_serf_message *message,
+                                         struct rf_packer *packer);
 
 /* ---- filters of a query ---- */
 
@@ -175,11 +175,11 @@ struct rf_serf_filter {
  * Errors: RF_EMALFORMED, RF_EUNSUPPORTED. Such a filter does not match, but the query is still
  *         rebroadcast.
  */
-RF_NODISCARD int rf_serf_filter_decode(struct rf_slice bytes, struct rf_serf_filter *ret_filter);
+[[nodiscard]] int rf_serf_filter_decode(struct rf_slice bytes, struct rf_serf_filter *ret_filter);
 
 /* Appends one filter. Returns its size or -ENOBUFS. Use rf_pack_raws to build the list. */
-RF_NODISCARD int rf_serf_filter_encode(const struct rf_serf_filter *filter,
-                                       struct rf_packer *packer);
+[[nodiscard]] int rf_serf_filter_encode(const struct rf_serf_filter *filter,
+                                        struct rf_packer *packer);
 
 /* ---- the recent events of a push/pull ---- */
 

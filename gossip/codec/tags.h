@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "core/base/error.h"
@@ -24,12 +23,12 @@ struct rf_tag {
  * Appends metadata with the tags in the given order, and returns its size. Names must be distinct.
  * Errors: RF_ELIMIT more than RF_META_SIZE_MAX bytes; -ENOBUFS.
  */
-RF_NODISCARD int rf_tags_encode(const struct rf_tag *tags, size_t tags_count,
-                                struct rf_packer *packer);
+[[nodiscard]] int rf_tags_encode(const struct rf_tag *tags, size_t tags_count,
+                                 struct rf_packer *packer);
 
 /* Returns RF_EMALFORMED if `meta` starts with 0xff and the rest is not a map of strings; otherwise
  * 0. */
-RF_NODISCARD int rf_tags_check(struct rf_slice meta);
+[[nodiscard]] int rf_tags_check(struct rf_slice meta);
 
 /* Iterates over tags. On malformed metadata it stops at the first error. */
 struct rf_tags_cursor {
@@ -49,5 +48,5 @@ struct rf_slice rf_tags_value(struct rf_slice meta, const char *name);
 
 /* Appends a copy of `meta` in which the tag `name` has this value. An empty value removes the tag.
  * Returns its size. Errors: as rf_tags_encode. */
-RF_NODISCARD int rf_tags_replace(struct rf_slice meta, const char *name, struct rf_slice value,
-                                 struct rf_packer *packer);
+[[nodiscard]] int rf_tags_replace(struct rf_slice meta, const char *name, struct rf_slice value,
+                                  struct rf_packer *packer);

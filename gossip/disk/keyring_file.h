@@ -21,8 +21,8 @@ enum {
  * Errors: -EINVAL not a JSON array of keys, or empty; the text names the line and entry. RF_ELIMIT
  *         more than RF_KEYS_MAX keys. -ENOMEM. The keyring may be partly filled on error.
  */
-RF_NODISCARD int rf_keyring_file_parse(struct rf_slice text, struct rf_keyring *keyring,
-                                       struct rf_error *err);
+[[nodiscard]] int rf_keyring_file_parse(struct rf_slice text, struct rf_keyring *keyring,
+                                        struct rf_error *err);
 
 /*
  * Reads the file at `path`.
@@ -31,16 +31,16 @@ RF_NODISCARD int rf_keyring_file_parse(struct rf_slice text, struct rf_keyring *
  *         file; RF_ELIMIT larger than RF_KEYRING_FILE_SIZE_MAX; other -errno. The text names the
  *         file and the remedy, and never includes a key.
  */
-RF_NODISCARD int rf_keyring_file_load(const char *path, struct rf_keyring **ret_keyring,
-                                      struct rf_error *err);
+[[nodiscard]] int rf_keyring_file_load(const char *path, struct rf_keyring **ret_keyring,
+                                       struct rf_error *err);
 
 /*
  * Creates or replaces `path`, as rf_secret_file_replace does. Blocks on the disk. Several processes
  * may write at once.
  * Errors: -errno. The file is unchanged, unless only the final sync of the directory failed.
  */
-RF_NODISCARD int rf_keyring_file_save(const char *path, const struct rf_keyring *keyring,
-                                      struct rf_error *err);
+[[nodiscard]] int rf_keyring_file_save(const char *path, const struct rf_keyring *keyring,
+                                       struct rf_error *err);
 
 /* Whether the file exists, its mode lets its owner write, and it can be replaced. Blocks on the
  * disk. */

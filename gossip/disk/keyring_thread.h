@@ -10,8 +10,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "core/base/error.h"
 #include "gossip/envelope/keyring.h"
 
@@ -22,8 +20,9 @@ struct rf_keyring_thread; /* private */
  * each job.
  * Errors: -ENOMEM; -EAGAIN no thread.
  */
-RF_NODISCARD int rf_keyring_thread_new(const char *path, int wake_fd,
-                                       struct rf_keyring_thread **ret_thread, struct rf_error *err);
+[[nodiscard]] int rf_keyring_thread_new(const char *path, int wake_fd,
+                                        struct rf_keyring_thread **ret_thread,
+                                        struct rf_error *err);
 void rf_keyring_thread_free(struct rf_keyring_thread *thread); /* accepts NULL */
 
 /* Starts to write `keyring`, and owns it until the job completes. */

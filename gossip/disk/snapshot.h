@@ -20,7 +20,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -63,7 +62,7 @@ void rf_snapshot_fini(struct rf_snapshot *snapshot);
  * input, which is borrowed for the call. O(size).
  * Errors: -ENOMEM; earlier records stay applied.
  */
-RF_NODISCARD int rf_snapshot_read(struct rf_snapshot *snapshot, struct rf_slice bytes);
+[[nodiscard]] int rf_snapshot_read(struct rf_snapshot *snapshot, struct rf_slice bytes);
 
 /* Each encodes one record at `at` and returns its size. Names have 1..RF_GOSSIP_NAME_SIZE_MAX
  * bytes; addresses need an IP and a port. */

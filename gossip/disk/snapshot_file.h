@@ -12,7 +12,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -45,10 +44,10 @@ struct rf_snapshot_file; /* private */
  *            caller releases *ret_snapshot with fini and *ret_file with close.
  * Errors: -ENOMEM, -EMFILE, -ENFILE; -EAGAIN no thread; those of reading or keeping the file.
  */
-RF_NODISCARD int rf_snapshot_file_open(const struct rf_data_dir *dir, const struct rf_log *log,
-                                       struct rf_gossip_counters *counters, uint64_t seed,
-                                       struct rf_snapshot *ret_snapshot,
-                                       struct rf_snapshot_file **ret_file, struct rf_error *err);
+[[nodiscard]] int rf_snapshot_file_open(const struct rf_data_dir *dir, const struct rf_log *log,
+                                        struct rf_gossip_counters *counters, uint64_t seed,
+                                        struct rf_snapshot *ret_snapshot,
+                                        struct rf_snapshot_file **ret_file, struct rf_error *err);
 
 /* Writes the pending batch and `last` (optional; ownership is taken), then stops the thread. If the
  * disk is unresponsive, abandons the thread with a warning; see thread.h. No other thread may be

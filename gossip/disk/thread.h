@@ -11,7 +11,6 @@
 #include <pthread.h>
 #include <semaphore.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/base/error.h"
@@ -34,7 +33,7 @@ struct rf_disk_thread {
 };
 
 /* Starts the thread with all signals blocked. Errors: -EAGAIN; the state has been freed. */
-RF_NODISCARD int rf_disk_thread_start(struct rf_disk_thread *thread, const char *name);
+[[nodiscard]] int rf_disk_thread_start(struct rf_disk_thread *thread, const char *name);
 
 /* Makes the thread call `work`. */
 void rf_disk_thread_wake(struct rf_disk_thread *thread);

@@ -18,12 +18,12 @@ enum {
  * Wraps `message` in a compress message and returns its size.
  * Errors: -ENOBUFS it exceeds `ret_size_max`.
  */
-RF_NODISCARD int rf_compress_encode(struct rf_lzw_workspace *workspace, struct rf_slice message,
-                                    uint8_t *ret_output, size_t ret_size_max);
+[[nodiscard]] int rf_compress_encode(struct rf_lzw_workspace *workspace, struct rf_slice message,
+                                     uint8_t *ret_output, size_t ret_size_max);
 
 /*
  * Decompresses the inner message. As with rf_lzw_decode, a NULL output only measures.
  * Errors: those of rf_lzw_decode; RF_EUNSUPPORTED unknown algorithm; RF_EMALFORMED empty result.
  */
-RF_NODISCARD int rf_compress_inflate(const struct rf_compress *compress, uint8_t *ret_output,
-                                     size_t ret_size_max);
+[[nodiscard]] int rf_compress_inflate(const struct rf_compress *compress, uint8_t *ret_output,
+                                      size_t ret_size_max);

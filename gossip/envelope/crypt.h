@@ -38,8 +38,8 @@ size_t rf_crypt_sealed_size(int version, size_t plain_size);
  * Errors: RF_EMALFORMED too short, or invalid padding; RF_EVERSION unknown version; RF_EAUTH no key
  *         decrypts it.
  */
-RF_NODISCARD int rf_crypt_open(struct rf_keyring *keyring, struct rf_slice blob,
-                               struct rf_crypt_data data, uint8_t *ret_plain);
+[[nodiscard]] int rf_crypt_open(struct rf_keyring *keyring, struct rf_slice blob,
+                                struct rf_crypt_data data, uint8_t *ret_plain);
 
 /*
  * Encrypts with the primary key and returns rf_crypt_sealed_size(). For in-place use, put `plain`
@@ -47,6 +47,6 @@ RF_NODISCARD int rf_crypt_open(struct rf_keyring *keyring, struct rf_slice blob,
  * a nonce breaks GCM.
  * Errors: -ENOBUFS it exceeds `ret_blob_size_max`; -EIO the random source or the cipher failed.
  */
-RF_NODISCARD int rf_crypt_seal(struct rf_keyring *keyring, int version, const uint8_t *nonce,
-                               struct rf_slice plain, struct rf_crypt_data data, uint8_t *ret_blob,
-                               size_t ret_blob_size_max);
+[[nodiscard]] int rf_crypt_seal(struct rf_keyring *keyring, int version, const uint8_t *nonce,
+                                struct rf_slice plain, struct rf_crypt_data data, uint8_t *ret_blob,
+                                size_t ret_blob_size_max);

@@ -9,7 +9,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -22,27 +21,27 @@ enum { RF_KEYS_MAX = 16 /* bounds the work for a message that no key decrypts */
 struct rf_keyring;
 
 /* Creates an empty keyring, with both verify flags set. Errors: -ENOMEM. */
-RF_NODISCARD int rf_keyring_new(struct rf_keyring **ret_keyring, struct rf_error *err);
+[[nodiscard]] int rf_keyring_new(struct rf_keyring **ret_keyring, struct rf_error *err);
 void rf_keyring_free(struct rf_keyring *keyring); /* wipes the keys; accepts NULL */
 
 /*
  * Appends a copy of the key, unless it is present. The first key becomes the primary.
  * Errors: -EINVAL not 16, 24 or 32 bytes; RF_ELIMIT the keyring is full; -ENOMEM.
  */
-RF_NODISCARD int rf_keyring_add(struct rf_keyring *keyring, struct rf_slice key,
-                                struct rf_error *err);
+[[nodiscard]] int rf_keyring_add(struct rf_keyring *keyring, struct rf_slice key,
+                                 struct rf_error *err);
 
 /* Makes an installed key the primary. Errors: -ENOENT it is not installed. */
-RF_NODISCARD int rf_keyring_use(struct rf_keyring *keyring, struct rf_slice key,
-                                struct rf_error *err);
+[[nodiscard]] int rf_keyring_use(struct rf_keyring *keyring, struct rf_slice key,
+                                 struct rf_error *err);
 
 /* Removes a key, if present. Errors: -EBUSY it is the primary key. */
-RF_NODISCARD int rf_keyring_remove(struct rf_keyring *keyring, struct rf_slice key,
-                                   struct rf_error *err);
+[[nodiscard]] int rf_keyring_remove(struct rf_keyring *keyring, struct rf_slice key,
+                                    struct rf_error *err);
 
 /* Copies the keys and flags. Errors: -ENOMEM. */
-RF_NODISCARD int rf_keyring_copy(const struct rf_keyring *keyring, struct rf_keyring **ret_copy,
-                                 struct rf_error *err);
+[[nodiscard]] int rf_keyring_copy(const struct rf_keyring *keyring, struct rf_keyring **ret_copy,
+                                  struct rf_error *err);
 
 /* Swaps the contents, so that a change prepared in a copy takes effect for all users at once. */
 void rf_keyring_swap(struct rf_keyring *a, struct rf_keyring *b);

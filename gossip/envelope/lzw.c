@@ -2,7 +2,6 @@
 #include "gossip/envelope/lzw.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <string.h>
 
 #include "core/base/assert.h"

@@ -30,12 +30,12 @@ size_t rf_lzw_encoded_size_max(size_t size);
  * Errors: -ENOBUFS it exceeds `ret_size_max`, and the output is undefined. Use that to compress
  *         only if the result is shorter.
  */
-RF_NODISCARD int rf_lzw_encode(struct rf_lzw_workspace *workspace, struct rf_slice input,
-                               uint8_t *ret_output, size_t ret_size_max);
+[[nodiscard]] int rf_lzw_encode(struct rf_lzw_workspace *workspace, struct rf_slice input,
+                                uint8_t *ret_output, size_t ret_size_max);
 
 /*
  * Decompresses to at most `ret_size_max` (below INT32_MAX) bytes and returns the size. With a NULL
  * output it only measures. Uses 32 KiB of stack, and time linear in the output.
  * Errors: RF_EMALFORMED invalid code, or no end code; RF_ELIMIT it exceeds `ret_size_max`.
  */
-RF_NODISCARD int rf_lzw_decode(struct rf_slice input, uint8_t *ret_output, size_t ret_size_max);
+[[nodiscard]] int rf_lzw_decode(struct rf_slice input, uint8_t *ret_output, size_t ret_size_max);

@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -74,8 +73,8 @@ struct rf_packet {
  * Errors: RF_EMALFORMED empty, truncated label, invalid padding or CRC; RF_EAUTH wrong label or
  *         key, or missing encryption; RF_EVERSION unknown encryption version.
  */
-RF_NODISCARD int rf_packet_open(struct rf_packet *packet, const struct rf_envelope *envelope,
-                                const uint8_t *data, size_t size);
+[[nodiscard]] int rf_packet_open(struct rf_packet *packet, const struct rf_envelope *envelope,
+                                 const uint8_t *data, size_t size);
 
 /* Returns the next message (type byte and body), with compound and compress unwrapped, or false at
  * the end. Skips and counts parts that are malformed, nested deeper than RF_PACKET_DEPTH_MAX, or of
@@ -100,7 +99,7 @@ size_t rf_packet_overhead(const struct rf_envelope *envelope);
  * `message`.
  * Errors: -ENOBUFS it exceeds `ret_size_max`; -EIO encryption failed.
  */
-RF_NODISCARD int rf_packet_seal(const struct rf_envelope *envelope,
-                                const struct rf_packet_options *options,
-                                struct rf_lzw_workspace *workspace, struct rf_slice message,
-                                uint8_t *ret_data, size_t ret_size_max);
+[[nodiscard]] int rf_packet_seal(const struct rf_envelope *envelope,
+                                 const struct rf_packet_options *options,
+                                 struct rf_lzw_workspace *workspace, struct rf_slice message,
+                                 uint8_t *ret_data, size_t ret_size_max);

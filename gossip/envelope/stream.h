@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -122,8 +121,8 @@ static inline size_t rf_stream_parser_memory_size(const struct rf_stream_parser 
  * Errors: RF_EMALFORMED, RF_EAUTH, RF_EVERSION, RF_ELIMIT, RF_EUNSUPPORTED or -ENOMEM, with the
  *         reply in parser->refusal. Errors are final.
  */
-RF_NODISCARD int rf_stream_parser_feed(struct rf_stream_parser *parser, const uint8_t *data,
-                                       size_t size);
+[[nodiscard]] int rf_stream_parser_feed(struct rf_stream_parser *parser, const uint8_t *data,
+                                        size_t size);
 
 /* Returns the message, after feed has returned 1. */
 const struct rf_stream_message *rf_stream_parser_message(const struct rf_stream_parser *parser);
@@ -155,7 +154,7 @@ size_t rf_stream_sealed_size_max(const struct rf_envelope *envelope,
  * Errors: -ENOBUFS it exceeds `ret_size_max`; RF_ELIMIT the encrypted frame exceeds
  *         RF_STREAM_FRAME_MAX; -EIO encryption failed.
  */
-RF_NODISCARD int rf_stream_seal(const struct rf_envelope *envelope,
-                                const struct rf_stream_options *options,
-                                struct rf_lzw_workspace *workspace, struct rf_slice message,
-                                uint8_t *ret_data, size_t ret_size_max);
+[[nodiscard]] int rf_stream_seal(const struct rf_envelope *envelope,
+                                 const struct rf_stream_options *options,
+                                 struct rf_lzw_workspace *workspace, struct rf_slice message,
+                                 uint8_t *ret_data, size_t ret_size_max);

@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -50,9 +49,9 @@ void rf_advertise_auto_gossip(struct rf_advertise *advertise, uint16_t port, boo
  * `addr` replaced, and returns their size.
  * Errors: RF_ELIMIT the result exceeds RF_META_SIZE_MAX; the tags are unchanged.
  */
-RF_NODISCARD int rf_advertise_set_tags(struct rf_advertise *advertise, struct rf_slice meta,
-                                       uint8_t ret_meta[RF_META_SIZE_MAX], const struct rf_log *log,
-                                       struct rf_error *err);
+[[nodiscard]] int rf_advertise_set_tags(struct rf_advertise *advertise, struct rf_slice meta,
+                                        uint8_t ret_meta[RF_META_SIZE_MAX],
+                                        const struct rf_log *log, struct rf_error *err);
 
 /*
  * Checks the host's addresses for changes, and switches to a better one. `peer` is another host of

@@ -21,7 +21,7 @@ struct rf_fork_guard {
 };
 
 /* Makes child processes close these sockets. Errors: -ENOMEM. Threads: any. */
-RF_NODISCARD int rf_fork_guard_add(struct rf_fork_guard *guard, struct rf_error *err);
+[[nodiscard]] int rf_fork_guard_add(struct rf_fork_guard *guard, struct rf_error *err);
 
 /* Closes the guarded sockets and replaces them. Threads: any. */
 void rf_fork_guard_replace(struct rf_fork_guard *guard, const struct rf_gossip_sockets *sockets);

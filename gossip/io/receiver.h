@@ -27,7 +27,7 @@ struct rf_datagram {
 struct rf_receiver; /* private to receiver.c */
 
 /* Errors: -ENOMEM. */
-RF_NODISCARD int rf_receiver_new(struct rf_receiver **ret_receiver, struct rf_error *err);
+[[nodiscard]] int rf_receiver_new(struct rf_receiver **ret_receiver, struct rf_error *err);
 void rf_receiver_free(struct rf_receiver *receiver); /* accepts NULL */
 
 /*

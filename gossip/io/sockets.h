@@ -24,8 +24,8 @@ struct rf_gossip_sockets {
  * Binds both sockets. Port 0 picks one that is free for both.
  * Errors: -EADDRINUSE, -EADDRNOTAVAIL, -EACCES, -EMFILE and others; the text gives the remedy.
  */
-RF_NODISCARD int rf_gossip_sockets_open(const struct rf_address *bind,
-                                        struct rf_gossip_sockets *ret_sockets,
-                                        struct rf_error *err);
+[[nodiscard]] int rf_gossip_sockets_open(const struct rf_address *bind,
+                                         struct rf_gossip_sockets *ret_sockets,
+                                         struct rf_error *err);
 
 void rf_gossip_sockets_close(struct rf_gossip_sockets *sockets);

@@ -14,7 +14,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -70,8 +69,8 @@ struct rf_stream_result {
 };
 
 /* Errors: -ENOMEM. */
-RF_NODISCARD int rf_streams_new(const struct rf_streams_config *config,
-                                struct rf_streams **ret_streams, struct rf_error *err);
+[[nodiscard]] int rf_streams_new(const struct rf_streams_config *config,
+                                 struct rf_streams **ret_streams, struct rf_error *err);
 void rf_streams_free(struct rf_streams *streams); /* closes all streams; accepts NULL */
 
 /* Takes ownership of an accepted connection (non-blocking, close-on-exec). Closes it if over a

@@ -29,7 +29,7 @@ struct rf_call {
     int code;
     struct rf_error err;
     size_t size;
-    _Alignas(max_align_t) uint8_t argument[]; /* a copy, because the caller may time out */
+    alignas(max_align_t) uint8_t argument[]; /* a copy, because the caller may time out */
 };
 
 static struct rf_call *call_new(rf_driver_run_call *run, rf_driver_drop_argument *drop,

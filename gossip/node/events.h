@@ -10,7 +10,6 @@
 #pragma once
 
 #include <stdatomic.h>
-#include <stdbool.h>
 
 #include "core/base/error.h"
 #include "core/sync/queue.h"
@@ -30,7 +29,7 @@ struct rf_events {
 };
 
 /* Errors: -ENOMEM, -EMFILE. Call rf_events_fini afterwards, even on failure. */
-RF_NODISCARD int rf_events_init(struct rf_events *events, struct rf_error *err);
+[[nodiscard]] int rf_events_init(struct rf_events *events, struct rf_error *err);
 /* after both threads are done; frees pending events */
 void rf_events_fini(struct rf_events *events);
 

@@ -32,7 +32,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -148,8 +147,8 @@ struct rf_joiner {
  * Copies the seeds. Call rf_joiner_fini afterwards, even on failure.
  * Errors: -EINVAL, the text names the seed; RF_ELIMIT; -ENOMEM.
  */
-RF_NODISCARD int rf_joiner_init(struct rf_joiner *joiner, const char *const *seeds,
-                                size_t seeds_count, struct rf_error *err);
+[[nodiscard]] int rf_joiner_init(struct rf_joiner *joiner, const char *const *seeds,
+                                 size_t seeds_count, struct rf_error *err);
 void rf_joiner_fini(struct rf_joiner *joiner);
 
 /* Completes the initialization, and schedules the first attempts. */
@@ -194,4 +193,4 @@ uint64_t rf_joiner_deadline_ns(const struct rf_joiner *joiner); /* UINT64_MAX: n
  * waits up to a second for their names. Errors: -EXDEV a seed is already known to be on another
  * host.
  */
-RF_NODISCARD int rf_joiner_stay_on_host(struct rf_joiner *joiner, struct rf_error *err);
+[[nodiscard]] int rf_joiner_stay_on_host(struct rf_joiner *joiner, struct rf_error *err);

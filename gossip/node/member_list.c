@@ -22,8 +22,8 @@ struct writer {
     char *text;
 };
 
-static_assert(sizeof(struct rf_gossip_event) % _Alignof(struct rf_gossip_member) == 0, "aligned");
-static_assert(sizeof(struct rf_gossip_member) % _Alignof(struct rf_gossip_tag) == 0, "aligned");
+static_assert(sizeof(struct rf_gossip_event) % alignof(struct rf_gossip_member) == 0, "aligned");
+static_assert(sizeof(struct rf_gossip_member) % alignof(struct rf_gossip_tag) == 0, "aligned");
 
 static struct rf_slice meta_of(const struct rf_serf_member_view *member)
 {

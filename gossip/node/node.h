@@ -21,7 +21,6 @@
 #include <pthread.h>
 #include <semaphore.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -223,7 +222,7 @@ struct rf_gossip {
 };
 
 /* Adds the sockets and the eventfd to epoll, before the thread starts. Returns 0 or -errno. */
-RF_NODISCARD int rf_driver_listen(const struct rf_gossip *gossip);
+[[nodiscard]] int rf_driver_listen(const struct rf_gossip *gossip);
 
 /* The gossip thread's entry point; `context` is the node. */
 void *rf_driver_run(void *context);
@@ -246,17 +245,17 @@ enum { RF_DRIVER_LATER = 1 };
  * Errors: -ETIMEDOUT, -ENOMEM; `argument` is unchanged then.
  * Threads: any but the gossip thread.
  */
-RF_NODISCARD int rf_driver_call(struct rf_gossip *gossip, rf_driver_run_call *run, void *argument,
-                                size_t size, struct rf_error *err);
+[[nodiscard]] int rf_driver_call(struct rf_gossip *gossip, rf_driver_run_call *run, void *argument,
+                                 size_t size, struct rf_error *err);
 
 /* Like rf_driver_call, for a call that may complete later: once it has started, waits up to
  * `later_ms` more.
  * `drop` frees whatever the argument owns. If the caller times out, the call takes over that
  * ownership and `argument` is zeroed. */
 typedef void rf_driver_drop_argument(void *argument);
-RF_NODISCARD int rf_driver_call_long(struct rf_gossip *gossip, rf_driver_run_call *run,
-                                     rf_driver_drop_argument *drop, void *argument, size_t size,
-                                     uint32_t later_ms, struct rf_error *err);
+[[nodiscard]] int rf_driver_call_long(struct rf_gossip *gossip, rf_driver_run_call *run,
+                                      rf_driver_drop_argument *drop, void *argument, size_t size,
+                                      uint32_t later_ms, struct rf_error *err);
 
 /* Completes the call whose `run` received `argument` and returned RF_DRIVER_LATER. `err` is read if
  * `code` < 0. Threads: the gossip thread. */
@@ -274,8 +273,8 @@ enum rf_gossip_state rf_driver_state(const struct rf_gossip *gossip);
 
 /* Call with each stream result before the state machine gets it.
  * Errors: -EPERM the node must leave, and must not merge this list. `refusal` has the reason. */
-RF_NODISCARD int rf_driver_check_placement(struct rf_gossip *gossip, uint64_t now_ns,
-                                           const struct rf_stream_result *result);
+[[nodiscard]] int rf_driver_check_placement(struct rf_gossip *gossip, uint64_t now_ns,
+                                            const struct rf_stream_result *result);
 
 /* Unhides a registry that cannot expect a member list from its seeds. `is_contacted`: a packet or
  * a peer stream has just arrived. */
@@ -291,9 +290,9 @@ bool rf_driver_lists_others(const struct rf_gossip *gossip, struct rf_slice list
  * a hidden node's weight, and unhides the node.
  * Errors: -EPERM the weight is not allowed; RF_ELIMIT; -ENOMEM. The node then stays hidden.
  */
-RF_NODISCARD int rf_driver_settle_weight(struct rf_gossip *gossip, uint64_t now_ns,
-                                         const struct rf_stream_message *message,
-                                         struct rf_error *err);
+[[nodiscard]] int rf_driver_settle_weight(struct rf_gossip *gossip, uint64_t now_ns,
+                                          const struct rf_stream_message *message,
+                                          struct rf_error *err);
 
 /* Adds replicas=10000 to a service's tags if the registries that are listed now call for it. */
 void rf_driver_review_weight(struct rf_gossip *gossip, uint64_t now_ns);

@@ -256,7 +256,7 @@ static int descriptors_open(struct rf_gossip *gossip, struct rf_error *err)
 
 static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
 {
-    size_t alignment = _Alignof(struct rf_gossip);
+    size_t alignment = alignof(struct rf_gossip);
     size_t size = (sizeof(struct rf_gossip) + alignment - 1) / alignment * alignment;
     struct rf_gossip *gossip = aligned_alloc(alignment, size);
     if (gossip == nullptr) {

@@ -363,8 +363,8 @@ void rf_serf_own_queries_fini(struct rf_serf *serf);
 
 /* query/respond.c */
 /* Errors: -ENOBUFS the payload is too large, and nothing was sent. */
-RF_NODISCARD int rf_serf_respond(struct rf_serf *serf, const struct rf_serf_query *query,
-                                 uint32_t flags, struct rf_slice payload);
+[[nodiscard]] int rf_serf_respond(struct rf_serf *serf, const struct rf_serf_query *query,
+                                  uint32_t flags, struct rf_slice payload);
 
 /* query/keys.c */
 /* Maps a query name to its keyring operation. Returns false for other queries. */

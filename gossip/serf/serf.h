@@ -20,7 +20,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -85,7 +84,7 @@ struct rf_serf_config {
 void rf_serf_config_init(struct rf_serf_config *config, enum rf_gossip_profile profile);
 
 /* As rf_swim_check_settings, for the fields outside config->swim. */
-RF_NODISCARD int rf_serf_check_settings(const struct rf_serf_config *config, struct rf_error *err);
+[[nodiscard]] int rf_serf_check_settings(const struct rf_serf_config *config, struct rf_error *err);
 
 struct rf_serf; /* opaque */
 
@@ -94,8 +93,8 @@ struct rf_serf; /* opaque */
  * Ownership: name and metadata are copied. The caller frees *ret_serf with rf_serf_free.
  * Errors: -EINVAL invalid name, address, metadata or timing; -ENOMEM.
  */
-RF_NODISCARD int rf_serf_new(const struct rf_serf_config *config, uint64_t seed, uint64_t now_ns,
-                             struct rf_serf **ret_serf, struct rf_error *err);
+[[nodiscard]] int rf_serf_new(const struct rf_serf_config *config, uint64_t seed, uint64_t now_ns,
+                              struct rf_serf **ret_serf, struct rf_error *err);
 void rf_serf_free(struct rf_serf *serf); /* accepts NULL */
 
 /* Marks the start of a datagram of `size` bytes; see rf_swim_packet_begin. Not an input. */
@@ -141,9 +140,9 @@ void rf_serf_exchange_done(struct rf_serf *serf, uint64_t now_ns, uint64_t excha
  *         RF_SERF_JOIN_ADDRESSES_MAX, or too many exchanges in flight; -ESHUTDOWN this node is
  *         leaving.
  */
-RF_NODISCARD int rf_serf_join(struct rf_serf *serf, uint64_t now_ns,
-                              const struct rf_address *addresses, size_t addresses_count,
-                              uint64_t *ret_join_id, struct rf_error *err);
+[[nodiscard]] int rf_serf_join(struct rf_serf *serf, uint64_t now_ns,
+                               const struct rf_address *addresses, size_t addresses_count,
+                               uint64_t *ret_join_id, struct rf_error *err);
 
 /*
  * A hidden node previews the cluster without announcing itself: its joins send an empty member
@@ -162,20 +161,20 @@ void rf_serf_preview_joins(struct rf_serf *serf, bool is_on);
  * RF_OUTPUT_LEFT. Keep driving the node until then. Returns 0 if it has already left.
  * Errors: -EALREADY a leave is in progress.
  */
-RF_NODISCARD int rf_serf_leave(struct rf_serf *serf, uint64_t now_ns, struct rf_error *err);
+[[nodiscard]] int rf_serf_leave(struct rf_serf *serf, uint64_t now_ns, struct rf_error *err);
 
 /*
  * Replaces the metadata (encoded tags, see tags.h) and broadcasts it, unless it is unchanged.
  * Errors: -EINVAL longer than RF_META_SIZE_MAX; -ESHUTDOWN this node is leaving; -ENOMEM.
  */
-RF_NODISCARD int rf_serf_set_meta(struct rf_serf *serf, uint64_t now_ns, const uint8_t *meta,
-                                  size_t meta_size, struct rf_error *err);
+[[nodiscard]] int rf_serf_set_meta(struct rf_serf *serf, uint64_t now_ns, const uint8_t *meta,
+                                   size_t meta_size, struct rf_error *err);
 
 /* Changes the advertised address and the metadata; see rf_swim_move. Errors: as
  * rf_serf_set_meta. */
-RF_NODISCARD int rf_serf_move(struct rf_serf *serf, uint64_t now_ns,
-                              const struct rf_address *address, const uint8_t *meta,
-                              size_t meta_size, struct rf_error *err);
+[[nodiscard]] int rf_serf_move(struct rf_serf *serf, uint64_t now_ns,
+                               const struct rf_address *address, const uint8_t *meta,
+                               size_t meta_size, struct rf_error *err);
 
 /* ---- persistence: disk/snapshot.h ---- */
 
@@ -185,8 +184,8 @@ RF_NODISCARD int rf_serf_move(struct rf_serf *serf, uint64_t now_ns,
  * Ownership: the caller frees *ret_bytes.
  * Errors: -ENOMEM.
  */
-RF_NODISCARD int rf_serf_snapshot(const struct rf_serf *serf, uint8_t **ret_bytes,
-                                  size_t *ret_size);
+[[nodiscard]] int rf_serf_snapshot(const struct rf_serf *serf, uint8_t **ret_bytes,
+                                   size_t *ret_size);
 
 /* Returns the clocks and the incarnation, which change without a member event. */
 void rf_serf_get_clocks(const struct rf_serf *serf, struct rf_snapshot_clocks *ret_clocks,
@@ -200,10 +199,10 @@ size_t rf_serf_rejoin_pick(struct rf_serf *serf, struct rf_address *ret_addresse
 
 /* As rf_serf_join, but an address is joined only if the node there has that name. `names` may be
  * NULL. */
-RF_NODISCARD int rf_serf_rejoin(struct rf_serf *serf, uint64_t now_ns,
-                                const struct rf_address *addresses, const struct rf_slice *names,
-                                size_t addresses_count, uint64_t *ret_join_id,
-                                struct rf_error *err);
+[[nodiscard]] int rf_serf_rejoin(struct rf_serf *serf, uint64_t now_ns,
+                                 const struct rf_address *addresses, const struct rf_slice *names,
+                                 size_t addresses_count, uint64_t *ret_join_id,
+                                 struct rf_error *err);
 
 /* Returns the number of previous nodes and failed members. */
 size_t rf_serf_rejoin_count(const struct rf_serf *serf);
@@ -217,8 +216,8 @@ size_t rf_serf_rejoin_count(const struct rf_serf *serf);
  *         `prune` is set; -ESHUTDOWN this node is leaving; -EBUSY another force-leave is being
  *         broadcast; -ENOMEM applied locally, but not broadcast.
  */
-RF_NODISCARD int rf_serf_force_leave(struct rf_serf *serf, uint64_t now_ns, const char *name,
-                                     bool prune, struct rf_error *err);
+[[nodiscard]] int rf_serf_force_leave(struct rf_serf *serf, uint64_t now_ns, const char *name,
+                                      bool prune, struct rf_error *err);
 
 enum rf_serf_force_leave_state {
     RF_SERF_FORCE_LEAVE_SENT,      /* the last intent has reached its transmit limit */
@@ -244,9 +243,9 @@ struct rf_serf_query_params {
  * Errors: RF_ELIMIT too many queries in flight, or larger than RF_QUERY_SIZE_MAX; -EINVAL
  *         relay_factor; -ESHUTDOWN this node is leaving; -ENOMEM.
  */
-RF_NODISCARD int rf_serf_send_query(struct rf_serf *serf, uint64_t now_ns,
-                                    const struct rf_serf_query_params *params,
-                                    uint64_t *ret_query_id, struct rf_error *err);
+[[nodiscard]] int rf_serf_send_query(struct rf_serf *serf, uint64_t now_ns,
+                                     const struct rf_serf_query_params *params,
+                                     uint64_t *ret_query_id, struct rf_error *err);
 
 /* Returns how many responses a new query would expect: all alive and suspect nodes. */
 size_t rf_serf_responders_count(const struct rf_serf *serf);

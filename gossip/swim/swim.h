@@ -14,7 +14,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -84,13 +83,13 @@ struct rf_swim_config {
 };
 
 /* Validates a name for a local node. Errors: -EINVAL, with the reason. */
-RF_NODISCARD int rf_swim_name_check(const char *name, struct rf_error *err);
+[[nodiscard]] int rf_swim_name_check(const char *name, struct rf_error *err);
 
 /* Sets the profile's values and the default limits. Name, address and metadata stay empty. */
 void rf_swim_config_init(struct rf_swim_config *config, enum rf_gossip_profile profile);
 
 /* Validates timing and fan-out. Errors: -EINVAL, the text names the options. */
-RF_NODISCARD int rf_swim_check_settings(const struct rf_swim_config *config, struct rf_error *err);
+[[nodiscard]] int rf_swim_check_settings(const struct rf_swim_config *config, struct rf_error *err);
 
 /* ---- events for the Serf layer ---- */
 
@@ -133,9 +132,9 @@ struct rf_swim; /* private to gossip/swim */
  * Ownership: the caller frees *ret_swim with rf_swim_free; `out` is borrowed until then.
  * Errors: -EINVAL invalid name, address, metadata or timing; -ENOMEM.
  */
-RF_NODISCARD int rf_swim_new(const struct rf_swim_config *config, struct rf_records *out,
-                             uint64_t seed, uint64_t now_ns, struct rf_swim **ret_swim,
-                             struct rf_error *err);
+[[nodiscard]] int rf_swim_new(const struct rf_swim_config *config, struct rf_records *out,
+                              uint64_t seed, uint64_t now_ns, struct rf_swim **ret_swim,
+                              struct rf_error *err);
 void rf_swim_free(struct rf_swim *swim); /* accepts NULL */
 
 /* Call first for each input. Detects that the process or host was paused past a deadline, and
@@ -245,17 +244,17 @@ void rf_swim_open_claims(struct rf_swim *swim, uint64_t now_ns,
                          const struct rf_stream_message *join);
 
 /* Appends a complete push/pull message with all nodes. Errors: -ENOBUFS. */
-RF_NODISCARD int rf_swim_state_encode(const struct rf_swim *swim, bool join,
-                                      struct rf_slice user_state, struct rf_packer *packer);
+[[nodiscard]] int rf_swim_state_encode(const struct rf_swim *swim, bool join,
+                                       struct rf_slice user_state, struct rf_packer *packer);
 
 /*
  * Checks protocol versions and merges the nodes that `peer` sent. For an incoming stream the peer's
  * port is ephemeral.
  * Errors: RF_EVERSION nothing was merged; the text names the incompatible node.
  */
-RF_NODISCARD int rf_swim_merge(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *peer,
-                               bool is_inbound, const struct rf_stream_message *message,
-                               struct rf_error *err);
+[[nodiscard]] int rf_swim_merge(struct rf_swim *swim, uint64_t now_ns,
+                                const struct rf_address *peer, bool is_inbound,
+                                const struct rf_stream_message *message, struct rf_error *err);
 
 /* ---- leaving and updating ---- */
 
@@ -265,7 +264,7 @@ void rf_swim_leave(struct rf_swim *swim, uint64_t now_ns, struct rf_slice intent
                    uint64_t timeout_ns);
 
 /* Replaces the metadata and broadcasts it. Errors: -ENOMEM. */
-RF_NODISCARD int rf_swim_update(struct rf_swim *swim, uint64_t now_ns, struct rf_slice meta);
+[[nodiscard]] int rf_swim_update(struct rf_swim *swim, uint64_t now_ns, struct rf_slice meta);
 
 /* Sends a TCP ping with this node's age (0: omit it) to another node that uses our name. Returns
  * the exchange id, or 0 if too many are in flight. */
@@ -286,8 +285,8 @@ void rf_swim_send_alive(struct rf_swim *swim, const struct rf_address *to);
  * a large cluster.
  * Errors: -ENOMEM; RF_ELIMIT the incarnation is exhausted.
  */
-RF_NODISCARD int rf_swim_move(struct rf_swim *swim, uint64_t now_ns,
-                              const struct rf_address *address, struct rf_slice meta);
+[[nodiscard]] int rf_swim_move(struct rf_swim *swim, uint64_t now_ns,
+                               const struct rf_address *address, struct rf_slice meta);
 
 /* Call after rf_swim_move if no peer knows this node yet: suppresses the leave from the old
  * address. */

@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -43,8 +42,8 @@ struct rf_previous_node *rf_previous_nodes_find(const struct rf_previous_nodes *
  * Adds or updates a node. `name` is copied, and has 1..RF_GOSSIP_NAME_SIZE_MAX bytes.
  * Errors: RF_ELIMIT the table is full; -ENOMEM. The table is unchanged on error.
  */
-RF_NODISCARD int rf_previous_nodes_put(struct rf_previous_nodes *previous, struct rf_slice name,
-                                       const struct rf_address *address, bool was_alive);
+[[nodiscard]] int rf_previous_nodes_put(struct rf_previous_nodes *previous, struct rf_slice name,
+                                        const struct rf_address *address, bool was_alive);
 
 /* Removes a node, if present. The last list entry moves into its slot. */
 void rf_previous_nodes_remove(struct rf_previous_nodes *previous, struct rf_slice name);

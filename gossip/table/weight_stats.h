@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "core/base/error.h"
@@ -35,4 +34,5 @@ void rf_weight_stats_add(struct rf_weight_stats *weights, struct rf_slice name,
 bool rf_weight_stats_wants_go_weight(const struct rf_weight_stats *weights);
 
 /* Errors: -EPERM the cluster has a Go registry, and the service gives a weight other than 10000. */
-RF_NODISCARD int rf_weight_stats_check(const struct rf_weight_stats *weights, struct rf_error *err);
+[[nodiscard]] int rf_weight_stats_check(const struct rf_weight_stats *weights,
+                                        struct rf_error *err);

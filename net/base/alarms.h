@@ -4,7 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -26,7 +25,7 @@ struct rf_alarms {
 };
 
 /* Grows the capacity from at least `count` to at least `count` + 1. False: out of memory. */
-RF_NODISCARD bool rf_alarms_reserve(struct rf_alarms *alarms, size_t count);
+[[nodiscard]] bool rf_alarms_reserve(struct rf_alarms *alarms, size_t count);
 
 /* The heap must be empty. */
 void rf_alarms_fini(struct rf_alarms *alarms);

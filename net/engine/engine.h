@@ -13,7 +13,6 @@
 #pragma once
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/eventfd.h>
@@ -108,8 +107,8 @@ struct rf_engine {
  *         -EMFILE and others: a resource is exhausted.
  * Cost:   a few dozen system calls.
  */
-RF_NODISCARD int rf_engine_uring_probe(unsigned features_off, unsigned *ret_features,
-                                       struct rf_error *err);
+[[nodiscard]] int rf_engine_uring_probe(unsigned features_off, unsigned *ret_features,
+                                        struct rf_error *err);
 
 /*
  * Creates an engine for the calling thread. `listener_fd` is a listening socket, or -1. `features`
@@ -117,10 +116,10 @@ RF_NODISCARD int rf_engine_uring_probe(unsigned features_off, unsigned *ret_feat
  * Ownership: the listener is borrowed while the engine accepts. The caller owns *ret_engine.
  * Errors:    those of rf_engine_uring_probe.
  */
-RF_NODISCARD int rf_engine_uring_new(int listener_fd, unsigned features, unsigned buffers_count,
-                                     struct rf_engine **ret_engine, struct rf_error *err);
-RF_NODISCARD int rf_engine_epoll_new(int listener_fd, struct rf_engine **ret_engine,
-                                     struct rf_error *err);
+[[nodiscard]] int rf_engine_uring_new(int listener_fd, unsigned features, unsigned buffers_count,
+                                      struct rf_engine **ret_engine, struct rf_error *err);
+[[nodiscard]] int rf_engine_epoll_new(int listener_fd, struct rf_engine **ret_engine,
+                                      struct rf_error *err);
 
 /* Frees an engine whose sockets have all been closed (RF_EVENT_CLOSED seen). NULL is allowed. */
 static inline void rf_engine_free(struct rf_engine *engine)
@@ -184,7 +183,7 @@ static inline void rf_engine_close(struct rf_engine *engine, struct rf_engine_so
  * Returns 1 if rf_engine_next has events, and 0 after a timeout or a signal.
  * Errors: the engine is broken, and the worker must end.
  */
-RF_NODISCARD static inline int rf_engine_wait(struct rf_engine *engine, uint64_t timeout_ns)
+[[nodiscard]] static inline int rf_engine_wait(struct rf_engine *engine, uint64_t timeout_ns)
 {
     return engine->ops->wait(engine, timeout_ns);
 }

@@ -66,7 +66,7 @@ enum tag {
     TAG_WAKE,
     TAG_MASK = 7
 };
-static_assert(_Alignof(struct rf_engine_socket) > TAG_MASK, "low bits of its address are free");
+static_assert(alignof(struct rf_engine_socket) > TAG_MASK, "low bits of its address are free");
 
 struct engine {
     struct rf_engine base; /* first */

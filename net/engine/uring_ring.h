@@ -6,7 +6,6 @@
 #pragma once
 
 #include <liburing.h>
-#include <stdbool.h>
 
 #include "core/base/error.h"
 
@@ -26,7 +25,7 @@ struct rf_uring_buffers {
  * Errors:    -EOPNOTSUPP the kernel can defer task work, but would count the sleep as iowait (Linux
  *            6.1 to 6.14); -EINVAL it is too old for this kind of ring; others of io_uring_setup.
  */
-RF_NODISCARD int rf_uring_init(struct io_uring *ring, unsigned entries, bool defers_task_work);
+[[nodiscard]] int rf_uring_init(struct io_uring *ring, unsigned entries, bool defers_task_work);
 
 /* Describes a failure of rf_uring_init in `err`, and returns `code`. */
 int rf_uring_init_error(int code, struct rf_error *err);
@@ -39,8 +38,8 @@ int rf_uring_init_error(int code, struct rf_error *err);
 int rf_uring_submit_and_wait(struct io_uring *ring, uint64_t timeout_ns);
 
 /* Registers `count` buffers as group 0. Errors: -ENOMEM; -EINVAL the kernel has no buffer rings. */
-RF_NODISCARD int rf_uring_buffers_init(struct rf_uring_buffers *buffers, struct io_uring *ring,
-                                       unsigned count, unsigned size);
+[[nodiscard]] int rf_uring_buffers_init(struct rf_uring_buffers *buffers, struct io_uring *ring,
+                                        unsigned count, unsigned size);
 
 /* Call it after io_uring_queue_exit. Accepts a zeroed struct. */
 void rf_uring_buffers_fini(struct rf_uring_buffers *buffers);

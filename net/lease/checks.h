@@ -42,8 +42,8 @@ struct rf_checks {
 };
 
 /* Starts the check thread. Errors: -EAGAIN. */
-RF_NODISCARD int rf_checks_start(struct rf_checks *checks, struct rf_lease_shared *shared,
-                                 struct rf_error *err);
+[[nodiscard]] int rf_checks_start(struct rf_checks *checks, struct rf_lease_shared *shared,
+                                  struct rf_error *err);
 
 /* Frees the checks. The thread must not be running. */
 void rf_checks_fini(struct rf_checks *checks);

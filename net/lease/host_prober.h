@@ -16,8 +16,8 @@ size_t rf_host_prober_fds_max(void);
  * Ownership: the caller frees *ret_prober with rf_host_prober_free.
  * Errors: -EAGAIN; those of eventfd(2).
  */
-RF_NODISCARD int rf_host_prober_start(struct rf_lease_shared *shared, uint16_t port,
-                                      struct rf_host_prober **ret_prober, struct rf_error *err);
+[[nodiscard]] int rf_host_prober_start(struct rf_lease_shared *shared, uint16_t port,
+                                       struct rf_host_prober **ret_prober, struct rf_error *err);
 
 /* Stops the thread first. Accepts NULL. */
 void rf_host_prober_free(struct rf_host_prober *prober);

@@ -30,18 +30,18 @@ struct rf_lease_marks {
 };
 
 /* Restores the marks from the file. Call it without the lock. Errors: see rf_log_file_open. */
-RF_NODISCARD int rf_lease_marks_open(struct rf_lease_marks *marks, int dir_fd,
-                                     struct rf_error *err);
+[[nodiscard]] int rf_lease_marks_open(struct rf_lease_marks *marks, int dir_fd,
+                                      struct rf_error *err);
 
 /*
  * Executes an RF_LEASE_MARK. `catalog` is the published catalog. To find out whether the other
  * registries have received the change, pass *ret_version to rf_leases_confirmation.
  * Errors: see core/value/lease.h.
  */
-RF_NODISCARD int rf_lease_marks_execute(struct rf_lease_marks *marks,
-                                        const struct rf_catalog *catalog,
-                                        const struct rf_lease_request *request,
-                                        uint64_t *ret_version, struct rf_error *err);
+[[nodiscard]] int rf_lease_marks_execute(struct rf_lease_marks *marks,
+                                         const struct rf_catalog *catalog,
+                                         const struct rf_lease_request *request,
+                                         uint64_t *ret_version, struct rf_error *err);
 
 /* Whether the catalog has the mark's member, or the group for a mark of the group. Threads: any. */
 bool rf_lease_mark_is_listed(const struct rf_catalog *catalog, const struct rf_mark *mark);
@@ -55,9 +55,9 @@ struct rf_mark_store {
 /* Checks whether a mark may be set or lifted without -force. Threads: any.
  * Errors: RF_ENOTFOUND the catalog lacks its member or group, and there is no such mark yet;
  *         -EISCONN a drain would remove the last member from the group's ring. */
-RF_NODISCARD int rf_lease_marks_check(const struct rf_catalog *catalog,
-                                      const struct rf_mark_store *store, const struct rf_mark *mark,
-                                      struct rf_error *err);
+[[nodiscard]] int rf_lease_marks_check(const struct rf_catalog *catalog,
+                                       const struct rf_mark_store *store,
+                                       const struct rf_mark *mark, struct rf_error *err);
 
 /* Returns whether the file, if there is one, has the marks up to this rf_leases_marks_version. */
 bool rf_lease_marks_are_saved(const struct rf_lease_marks *marks, uint64_t version);

@@ -7,7 +7,6 @@
 
 #include <curl/curl.h>
 #include <poll.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/base/error.h"
@@ -22,7 +21,7 @@
     X(multi_info_read) X(multi_remove_handle) X(multi_cleanup) X(multi_perform) X(multi_poll)
 /* clang-format on */
 
-#define RF_CURL_DECLARE(name) __typeof__(curl_##name) *(name);
+#define RF_CURL_DECLARE(name) typeof(curl_##name) *(name);
 
 /* Read-only. All NULL until rf_curl_load succeeds. */
 extern struct rf_curl {
@@ -34,7 +33,7 @@ extern struct rf_curl {
  * Threads: any.
  * Errors:  -ELIBACC if libcurl is missing or too old, or fails to initialize.
  */
-RF_NODISCARD int rf_curl_load(struct rf_error *err);
+[[nodiscard]] int rf_curl_load(struct rf_error *err);
 
 /* Takes a header line or a part of the body. Returns `count` to continue, or 0 to abort. */
 typedef size_t rf_transfer_sink(const char *bytes, size_t item_size, size_t count, void *context);

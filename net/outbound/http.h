@@ -56,5 +56,5 @@ struct rf_http_call {
  * Errors: -EAGAIN the backlog of the Unix socket is full, and nothing was sent; those of connect;
  * -ETIMEDOUT; RF_ETLS; -EIO.
  */
-RF_NODISCARD int rf_http_call(const struct rf_http_call *call, char **ret_body,
-                              struct rf_error *err);
+[[nodiscard]] int rf_http_call(const struct rf_http_call *call, char **ret_body,
+                               struct rf_error *err);

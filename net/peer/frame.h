@@ -42,15 +42,15 @@ struct rf_peer_framing {
 };
 
 /* `label` is the cluster's gossip label, and is borrowed. Errors: -errno of getrandom(2). */
-RF_NODISCARD int rf_peer_framing_init(struct rf_peer_framing *framing, struct rf_slice label);
+[[nodiscard]] int rf_peer_framing_init(struct rf_peer_framing *framing, struct rf_slice label);
 
 /*
  * Writes `message` to `out` as one frame. `out` must have room for the message plus
  * RF_PEER_OVERHEAD bytes. Returns the size of the frame. `keyring` may be NULL.
  * Errors: -EIO encryption failed.
  */
-RF_NODISCARD int rf_peer_frame_write(struct rf_peer_framing *framing, struct rf_keyring *keyring,
-                                     struct rf_slice message, uint8_t *out);
+[[nodiscard]] int rf_peer_frame_write(struct rf_peer_framing *framing, struct rf_keyring *keyring,
+                                      struct rf_slice message, uint8_t *out);
 
 /*
  * Reads the preface or frame at the start of `input`. Returns its size, or 0 if it is incomplete.
@@ -58,6 +58,6 @@ RF_NODISCARD int rf_peer_frame_write(struct rf_peer_framing *framing, struct rf_
  * the message's `data` is NULL.
  * Errors: RF_EMALFORMED, RF_ELIMIT; RF_EAUTH the two ends have no key in common.
  */
-RF_NODISCARD int rf_peer_frame_read(struct rf_peer_framing *framing, struct rf_keyring *keyring,
-                                    struct rf_slice input, uint8_t plain[RF_PEER_FRAME_SIZE_MAX],
-                                    struct rf_slice *ret_message, struct rf_error *err);
+[[nodiscard]] int rf_peer_frame_read(struct rf_peer_framing *framing, struct rf_keyring *keyring,
+                                     struct rf_slice input, uint8_t plain[RF_PEER_FRAME_SIZE_MAX],
+                                     struct rf_slice *ret_message, struct rf_error *err);

@@ -50,8 +50,8 @@ void rf_peer_streams_set_registries(struct rf_peer_streams *streams,
                                     const struct rf_gossip_registries *registries);
 
 /* Starts the thread, which borrows `gossip`. Errors: -EAGAIN. */
-RF_NODISCARD int rf_peer_streams_start(struct rf_peer_streams *streams, struct rf_gossip *gossip,
-                                       struct rf_error *err);
+[[nodiscard]] int rf_peer_streams_start(struct rf_peer_streams *streams, struct rf_gossip *gossip,
+                                        struct rf_error *err);
 
 /* Closes all connections. The thread must not be running. Accepts NULL. */
 void rf_peer_streams_free(struct rf_peer_streams *streams);

@@ -11,7 +11,6 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -641,7 +640,7 @@ int rf_reconciler_thread_new(struct rf_placement_spec default_spec, size_t rings
 {
     /* The Concurrency Kit structures in the publisher must be aligned to a cache line. */
     struct rf_reconciler_thread *thread =
-        RF_MUST(aligned_alloc(_Alignof(struct rf_reconciler_thread), sizeof(*thread)));
+        RF_MUST(aligned_alloc(alignof(struct rf_reconciler_thread), sizeof(*thread)));
     memset(thread, 0, sizeof(*thread));
     thread->reconciler.log = *log;
     thread->reconciler.default_spec = default_spec;

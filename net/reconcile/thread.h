@@ -30,15 +30,15 @@ struct rf_reconciler_thread; /* opaque */
  * Ownership: the caller frees *ret_thread with rf_reconciler_thread_free.
  * Errors: -ENOMEM, -EMFILE.
  */
-RF_NODISCARD int rf_reconciler_thread_new(struct rf_placement_spec default_spec,
-                                          size_t rings_size_max, const struct rf_log *log,
-                                          struct rf_reconciler_thread **ret_thread,
-                                          struct rf_error *err);
+[[nodiscard]] int rf_reconciler_thread_new(struct rf_placement_spec default_spec,
+                                           size_t rings_size_max, const struct rf_log *log,
+                                           struct rf_reconciler_thread **ret_thread,
+                                           struct rf_error *err);
 
 /* Restores the history of member changes from the data directory, and saves it there from now on.
  * Call it before rf_reconciler_thread_start. Errors: see rf_log_file_open. */
-RF_NODISCARD int rf_reconciler_thread_keep_history(struct rf_reconciler_thread *thread, int dir_fd,
-                                                   struct rf_error *err);
+[[nodiscard]] int rf_reconciler_thread_keep_history(struct rf_reconciler_thread *thread, int dir_fd,
+                                                    struct rf_error *err);
 
 /* Adds the stage that executes writes. Call it once, before rf_reconciler_thread_start. The result
  * is valid as long as `thread`. */
@@ -101,9 +101,9 @@ void rf_reconciler_thread_set_notify(struct rf_reconciler_thread *thread,
  * (core/catalog/freshness.h) that any source reports.
  * Errors: -EAGAIN the thread could not be created.
  */
-RF_NODISCARD int rf_reconciler_thread_start(struct rf_reconciler_thread *thread,
-                                            struct rf_source *const *sources, size_t sources_count,
-                                            struct rf_error *err);
+[[nodiscard]] int rf_reconciler_thread_start(struct rf_reconciler_thread *thread,
+                                             struct rf_source *const *sources, size_t sources_count,
+                                             struct rf_error *err);
 
 /* Stops the thread if it is running. The last catalog stays readable. */
 void rf_reconciler_thread_stop(struct rf_reconciler_thread *thread);

@@ -29,8 +29,8 @@ struct rf_request {
 };
 
 /* False: out of memory. rf_request_fini is needed in either case. */
-RF_NODISCARD bool rf_request_init(struct rf_request *request, struct rf_rpc *call,
-                                  const struct rf_service_context *context);
+[[nodiscard]] bool rf_request_init(struct rf_request *request, struct rf_rpc *call,
+                                   const struct rf_service_context *context);
 void rf_request_fini(struct rf_request *request);
 
 /*

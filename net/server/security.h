@@ -29,8 +29,8 @@ struct rf_security {
  * Ownership: the caller has one reference to *ret_security.
  * Errors:    those of rf_tls_context_new and rf_tokens_load.
  */
-RF_NODISCARD int rf_security_load(const struct rf_security_config *config,
-                                  struct rf_security **ret_security, struct rf_error *err);
+[[nodiscard]] int rf_security_load(const struct rf_security_config *config,
+                                   struct rf_security **ret_security, struct rf_error *err);
 
 /* Returns a new object with the certificate of `for_tls` and the tokens of `for_tokens`.
  * Ownership: the caller has one reference to it. */

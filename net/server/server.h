@@ -9,7 +9,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/base/error.h"
@@ -40,8 +39,8 @@ enum {
 enum { RF_BUSY_POLL_US_MAX = 1000 * 1000 };
 
 /* Parses "adaptive", or a duration up to RF_BUSY_POLL_US_MAX. Errors: -EINVAL. */
-RF_NODISCARD int rf_busy_poll_parse(const char *text, uint32_t *ret_busy_poll_us,
-                                    struct rf_error *err);
+[[nodiscard]] int rf_busy_poll_parse(const char *text, uint32_t *ret_busy_poll_us,
+                                     struct rf_error *err);
 
 /* The choice of I/O engine. */
 enum rf_io {
@@ -139,8 +138,8 @@ struct rf_server; /* private to server.c */
  *            RF_IO_URING, those of rf_engine_uring_probe; -ENOMEM; -EMFILE.
  * Cost:      may block for seconds to resolve a host name.
  */
-RF_NODISCARD int rf_server_start(const struct rf_server_config *config,
-                                 struct rf_server **ret_server, struct rf_error *err);
+[[nodiscard]] int rf_server_start(const struct rf_server_config *config,
+                                  struct rf_server **ret_server, struct rf_error *err);
 
 /* Lets a server with `is_held` accept clients. */
 void rf_server_begin(struct rf_server *server);

@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* As `busy_poll_us`: poll only while requests arrive frequently. */

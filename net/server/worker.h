@@ -21,8 +21,8 @@ enum {
  * rf_worker_begin. `worker` is zeroed and cache-line aligned.
  * Errors: those of the engine and of pthread_create. There is then nothing to join.
  */
-RF_NODISCARD int rf_worker_start(struct rf_worker *worker, const struct rf_worker_config *config,
-                                 struct rf_error *err);
+[[nodiscard]] int rf_worker_start(struct rf_worker *worker, const struct rf_worker_config *config,
+                                  struct rf_error *err);
 
 /* Lets a started worker serve. */
 void rf_worker_begin(struct rf_worker *worker);

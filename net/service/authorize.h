@@ -70,9 +70,9 @@ const struct rf_token *rf_token_after_reload(const struct rf_service_context *co
  * without it is; the caller must ask again. A refusal is logged, at most once a minute per client.
  * Errors: RF_EAUTH a valid token is needed; -EACCES.
  */
-RF_NODISCARD int rf_authorize(const struct rf_service_context *context,
-                              const struct rf_token *token, enum rf_access access,
-                              struct rf_slice group, struct rf_error *err);
+[[nodiscard]] int rf_authorize(const struct rf_service_context *context,
+                               const struct rf_token *token, enum rf_access access,
+                               struct rf_slice group, struct rf_error *err);
 
 /* Records what an authorized request shows about its connection, for a shortage of memory or of
  * connections. */
@@ -93,10 +93,10 @@ static inline void rf_note_access(struct rf_client_state *client_state,
  * TLS, which the page's name would fail, or with a token, which the page does not know. Errors:
  * -EACCES.
  */
-RF_NODISCARD int rf_authorize_page(const struct rf_service_context *context,
-                                   const struct rf_token *token, enum rf_access access,
-                                   struct rf_slice host, struct rf_slice origin,
-                                   struct rf_error *err);
+[[nodiscard]] int rf_authorize_page(const struct rf_service_context *context,
+                                    const struct rf_token *token, enum rf_access access,
+                                    struct rf_slice host, struct rf_slice origin,
+                                    struct rf_error *err);
 
 /* Whether DNS, which has no token, may serve a group. `tokens` may be NULL. */
 bool rf_authorize_dns(const struct rf_tokens *tokens, const char *group);

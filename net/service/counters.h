@@ -50,7 +50,7 @@
     X(waits_spun, regfast_worker_events_total, "busy_wait")
 
 struct rf_server_counters {
-    _Alignas(64) RF_SERVER_COUNTERS(RF_COUNTER_FIELD) /* first: read as an array */
+    alignas(64) RF_SERVER_COUNTERS(RF_COUNTER_FIELD) /* first: read as an array */
         struct rf_request_counters requests;
     struct rf_counter shortage_ns; /* when `memory_shortages` last grew; 0: never */
 };

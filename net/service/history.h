@@ -95,7 +95,7 @@ bool rf_history_add(struct rf_history *history, const struct rf_catalog_diff *di
 
 /* These restore a saved history, oldest change first. Call them before the first rf_history_add.
  * Old changes are dropped beyond RF_HISTORY_SIZE_MAX. False: out of memory. */
-RF_NODISCARD bool rf_history_restore(struct rf_history *history, const struct rf_change *change);
+[[nodiscard]] bool rf_history_restore(struct rf_history *history, const struct rf_change *change);
 void rf_history_restore_span(struct rf_history *history, const struct rf_history_span *span);
 
 /* ---- for readers ---- */
@@ -118,6 +118,6 @@ struct rf_history_span rf_history_read(struct rf_history *history,
 /* Visits all changes after *version, oldest first. Changes are numbered from 1, and *version
  * advances to the last one visited. From the first visit on, the function holds no lock and does
  * not use `history`, which may then be freed. Returns false, before any visit, if out of memory. */
-RF_NODISCARD bool rf_history_follow(struct rf_history *history, uint64_t *version,
-                                    rf_history_visitor *visit, void *context,
-                                    struct rf_history_span *ret_span);
+[[nodiscard]] bool rf_history_follow(struct rf_history *history, uint64_t *version,
+                                     rf_history_visitor *visit, void *context,
+                                     struct rf_history_span *ret_span);

@@ -18,7 +18,6 @@
 #pragma once
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -153,9 +152,9 @@ bool rf_watches_are_active(const struct rf_watches *watches);
  *            an error it stays the caller's.
  * Errors:    RF_ELIMIT too many watches on the connection or worker; -ENOMEM.
  */
-RF_NODISCARD int rf_watch_start(struct rf_watches *watches, struct rf_client_state *client_state,
-                                struct rf_watch *watch, struct rf_slice group,
-                                struct rf_error *err);
+[[nodiscard]] int rf_watch_start(struct rf_watches *watches, struct rf_client_state *client_state,
+                                 struct rf_watch *watch, struct rf_slice group,
+                                 struct rf_error *err);
 
 /* Ends one watch, and frees it. */
 void rf_watch_end(struct rf_watches *watches, struct rf_watch *watch);

@@ -24,19 +24,19 @@ struct rf_without {
  * Lifetime: the epoch section.
  * Errors:   -EAGAIN a ring has been requested; RF_ENOTFOUND no other member would be in the ring.
  */
-RF_NODISCARD int rf_without_init(struct rf_without *without,
-                                 const struct rf_service_context *context, struct rf_slice name,
-                                 struct rf_slice id, uint64_t since_ns, uint64_t *version_min,
-                                 struct rf_error *err);
+[[nodiscard]] int rf_without_init(struct rf_without *without,
+                                  const struct rf_service_context *context, struct rf_slice name,
+                                  struct rf_slice id, uint64_t since_ns, uint64_t *version_min,
+                                  struct rf_error *err);
 
 /*
  * Finds the group with its next weights, or NULL if its next ring is empty. `group` was found with
  * RF_NEED_OWNER. The other arguments are as above.
  * Errors: -EAGAIN the next ring has been requested.
  */
-RF_NODISCARD int rf_service_next_group(const struct rf_service_context *context,
-                                       const struct rf_group *group, uint64_t since_ns,
-                                       uint64_t *version_min, const struct rf_group **ret_next);
+[[nodiscard]] int rf_service_next_group(const struct rf_service_context *context,
+                                        const struct rf_group *group, uint64_t since_ns,
+                                        uint64_t *version_min, const struct rf_group **ret_next);
 
 /* The owner of a key in such a group. It does not count as another lookup. */
 static inline const struct rf_member *rf_service_next_owner(const struct rf_group *next,

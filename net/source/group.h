@@ -55,9 +55,9 @@ struct rf_group_state {
 
 /* Returns false if out of memory, and then changes nothing. Members that equal their previous
  * version keep their record. Cost: O(log members) for each item of the report. */
-RF_NODISCARD bool rf_group_state_apply(struct rf_group_state *state,
-                                       const struct rf_source_group *report,
-                                       enum rf_member_source source);
+[[nodiscard]] bool rf_group_state_apply(struct rf_group_state *state,
+                                        const struct rf_source_group *report,
+                                        enum rf_member_source source);
 
 /* Returns a copy that later reports do not affect. Cost: O(1). The caller releases it. */
 struct rf_group_state rf_group_state_retain(const struct rf_group_state *state);

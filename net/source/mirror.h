@@ -45,8 +45,8 @@ struct rf_mirror;
  * damage onward is ignored with a warning.
  * Ownership: the caller frees *ret_mirror with rf_mirror_free. Errors: -ENOMEM, -EMFILE, -EAGAIN.
  */
-RF_NODISCARD int rf_mirror_new(const struct rf_mirror_config *config, struct rf_mirror **ret_mirror,
-                               struct rf_error *err);
+[[nodiscard]] int rf_mirror_new(const struct rf_mirror_config *config,
+                                struct rf_mirror **ret_mirror, struct rf_error *err);
 
 /* Call it after the source's thread and the reconciler thread have stopped. Accepts NULL. */
 void rf_mirror_free(struct rf_mirror *mirror);
@@ -65,7 +65,7 @@ struct rf_source *rf_mirror_source(struct rf_mirror *mirror);
  * memory, and leaves the group unchanged. Cost: O(log members) for each item of the report, here,
  * on the reconciler thread and for the file.
  */
-RF_NODISCARD uint64_t rf_mirror_put(struct rf_mirror *mirror, const struct rf_source_group *group);
+[[nodiscard]] uint64_t rf_mirror_put(struct rf_mirror *mirror, const struct rf_source_group *group);
 
 /* To load a complete list of groups, first call rf_mirror_begin_list. Then call rf_mirror_put for
  * each group, or rf_mirror_keep to leave the group as it is. Finally, rf_mirror_end_list removes

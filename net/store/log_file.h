@@ -69,8 +69,8 @@ struct rf_log_file;
  * damage. Errors: -ENOMEM, -EMFILE, -EAGAIN; those of reading or keeping the file, which stays as
  * it is.
  */
-RF_NODISCARD int rf_log_file_open(const struct rf_log_file_config *config,
-                                  struct rf_log_file **ret_file, struct rf_error *err);
+[[nodiscard]] int rf_log_file_open(const struct rf_log_file_config *config,
+                                   struct rf_log_file **ret_file, struct rf_error *err);
 
 /* For `encode`. A message of over 16 KiB, twice the largest valid member, is left out. The others
  * are written, but the write is reported as failed, with EMSGSIZE. */

@@ -67,9 +67,9 @@ struct rf_prefixes {
 void rf_prefixes_fini(struct rf_prefixes *prefixes);
 
 /* Adds a connection from `address`. False: out of memory. Cost: O(log prefixes). */
-RF_NODISCARD bool rf_prefixes_add(struct rf_prefixes *prefixes, const struct rf_address *address,
-                                  enum rf_client_class client_class,
-                                  struct rf_list_link *connection);
+[[nodiscard]] bool rf_prefixes_add(struct rf_prefixes *prefixes, const struct rf_address *address,
+                                   enum rf_client_class client_class,
+                                   struct rf_list_link *connection);
 void rf_prefixes_remove(struct rf_prefixes *prefixes, const struct rf_address *address,
                         enum rf_client_class client_class, struct rf_list_link *connection);
 void rf_prefixes_move(struct rf_prefixes *prefixes, const struct rf_address *address,

@@ -4,7 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/base/error.h"
@@ -36,7 +35,8 @@ struct rf_address rf_socket_address(int fd);
 
 /* Returns a bound socket, which listens if `type` is SOCK_STREAM, or -errno. `prepare` may be NULL,
  * or set options first and return 0 or -errno. */
-RF_NODISCARD int rf_socket_bind(const struct rf_address *address, int type, int (*prepare)(int fd));
+[[nodiscard]] int rf_socket_bind(const struct rf_address *address, int type,
+                                 int (*prepare)(int fd));
 
 /* Describes an error of rf_socket_bind for the address that `option` gives. Returns `code`. */
 int rf_socket_explain(int code, const char *option, struct rf_error *err);
@@ -49,8 +49,8 @@ int rf_socket_explain(int code, const char *option, struct rf_error *err);
  * Errors:    -EINVAL, -EHOSTUNREACH a bad address; -EADDRINUSE, -EACCES and others from bind.
  * Cost:      may block to resolve a host name, and for RF_LISTENER_IN_USE_MS if the port is in use.
  */
-RF_NODISCARD int rf_listeners_open(const char *addr, int *fds, unsigned count,
-                                   struct rf_error *err);
+[[nodiscard]] int rf_listeners_open(const char *addr, int *fds, unsigned count,
+                                    struct rf_error *err);
 
 /*
  * Adopts the sockets of a previous process: the first `inherited_count` of `fds`, in the order in
@@ -61,8 +61,8 @@ RF_NODISCARD int rf_listeners_open(const char *addr, int *fds, unsigned count,
  * Errors:    -EMFILE and others from socket and bind.
  * Cost:      blocks for RF_LISTENER_HANDSHAKE_MS if there is a surplus.
  */
-RF_NODISCARD int rf_listeners_inherit(unsigned inherited_count, int *fds, unsigned count,
-                                      struct rf_error *err);
+[[nodiscard]] int rf_listeners_inherit(unsigned inherited_count, int *fds, unsigned count,
+                                       struct rf_error *err);
 
 /* The kernel's totals for a connection, modulo 2^32. A FIN counts as one byte. */
 struct rf_tcp_bytes {

@@ -43,8 +43,8 @@ struct rf_tls_context; /* private to tls.c */
  * Threads:   any may use the context.
  * Errors:    -EINVAL; -ENOMEM; those of rf_text_file_read. The message names the option.
  */
-RF_NODISCARD int rf_tls_context_new(const struct rf_tls_config *config,
-                                    struct rf_tls_context **ret_context, struct rf_error *err);
+[[nodiscard]] int rf_tls_context_new(const struct rf_tls_config *config,
+                                     struct rf_tls_context **ret_context, struct rf_error *err);
 
 /* Returns a context with the same certificate, which the caller frees. */
 struct rf_tls_context *rf_tls_context_share(const struct rf_tls_context *context);
@@ -68,8 +68,8 @@ struct rf_tls_session {
 size_t rf_tls_records_size(struct rf_slice input);
 
 /* Allocates about 43 KiB, of which 14 KiB remain after the handshake. False: out of memory. */
-RF_NODISCARD bool rf_tls_begin(struct rf_tls_session *session,
-                               const struct rf_tls_context *context);
+[[nodiscard]] bool rf_tls_begin(struct rf_tls_session *session,
+                                const struct rf_tls_context *context);
 
 /* Frees the session and its output, whether or not it has begun. */
 void rf_tls_fini(struct rf_tls_session *session);
@@ -82,16 +82,16 @@ bool rf_tls_awaits_hello(const struct rf_tls_session *session);
  * Errors: RF_EMORE; -ENOMEM; RF_EMALFORMED, with the reason and any remedy. After the last two,
  *         send `output`, which may have an alert, and call only rf_tls_fini.
  */
-RF_NODISCARD int rf_tls_handshake(struct rf_tls_session *session, struct rf_error *err);
+[[nodiscard]] int rf_tls_handshake(struct rf_tls_session *session, struct rf_error *err);
 
 /*
  * Decrypts up to `size` bytes, and sets *ret_size also if it fails. Returns 0 if there may be more.
  * Errors: RF_EMORE all records are read; -ESHUTDOWN the client has sent close_notify, and may still
  *         be written to; -ENOMEM and RF_EMALFORMED as for rf_tls_handshake.
  */
-RF_NODISCARD int rf_tls_read(struct rf_tls_session *session, uint8_t *out, size_t size,
-                             size_t *ret_size);
+[[nodiscard]] int rf_tls_read(struct rf_tls_session *session, uint8_t *out, size_t size,
+                              size_t *ret_size);
 
 /* Appends `data`, which may be empty, to `output`; and close_notify if `is_last`. False: out of
  * memory, and the session has failed. */
-RF_NODISCARD bool rf_tls_write(struct rf_tls_session *session, struct rf_slice data, bool is_last);
+[[nodiscard]] bool rf_tls_write(struct rf_tls_session *session, struct rf_slice data, bool is_last);

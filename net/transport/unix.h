@@ -33,8 +33,8 @@ struct rf_unix_listener {
  * Errors:    -EINVAL the path is empty; -ENAMETOOLONG it exceeds RF_UNIX_PATH_SIZE_MAX bytes;
  *            -EADDRINUSE another process serves it; -EEXIST it is not a socket; other -errno.
  */
-RF_NODISCARD int rf_unix_listener_open(const char *path, struct rf_unix_listener *ret_listener,
-                                       struct rf_error *err);
+[[nodiscard]] int rf_unix_listener_open(const char *path, struct rf_unix_listener *ret_listener,
+                                        struct rf_error *err);
 
 /* Closes the socket, and removes both files unless they have been replaced. */
 void rf_unix_listener_close(struct rf_unix_listener *listener);

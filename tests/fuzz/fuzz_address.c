@@ -6,7 +6,6 @@
  * Input: two bytes of default port, then the text.
  */
 #include <errno.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -20,7 +20,7 @@ static void walk_raws(struct rf_slice encoded)
     struct rf_slice item;
     while (rf_cursor_next_raw(&cursor, &item)) {
         struct rf_serf_filter filter;
-        (void)!rf_serf_filter_decode(item, &filter);
+        (void)rf_serf_filter_decode(item, &filter);
         count++;
     }
     RF_ASSERT(count == cursor.count);

@@ -34,7 +34,7 @@ static uint64_t walk(const struct rf_stream_message *message)
     }
     RF_ASSERT(count + dropped_count == message->push_pull.header.nodes_count);
     struct rf_serf_message serf;
-    (void)!rf_serf_message_decode(message->push_pull.user_state, &serf);
+    (void)rf_serf_message_decode(message->push_pull.user_state, &serf);
     return sum * 31 + count;
 }
 

@@ -9,7 +9,6 @@
  */
 #include <ctype.h>
 #include <dirent.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>

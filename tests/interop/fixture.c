@@ -259,7 +259,7 @@ struct rf_log fixture_log(const char *name)
 
 /* ---- processes ---- */
 
-static _Noreturn void execute(const char *const *arguments, int output_fd)
+[[noreturn]] static void execute(const char *const *arguments, int output_fd)
 {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     int null_fd = open("/dev/null", O_RDONLY);

@@ -32,9 +32,9 @@ void *__wrap_realloc(void *pointer, size_t size);
 void *__wrap_aligned_alloc(size_t alignment, size_t size);
 
 /* On the test's thread one chosen allocation fails; on the nodes' threads one in so many. */
-static _Thread_local bool is_test_thread;
-static _Thread_local size_t fails_in; /* counted down; 0: none */
-static _Thread_local struct rf_random dice;
+static thread_local bool is_test_thread;
+static thread_local size_t fails_in; /* counted down; 0: none */
+static thread_local struct rf_random dice;
 static atomic_uint fails_one_of; /* 0: none */
 static atomic_uint failures_count;
 
@@ -203,7 +203,7 @@ SCENARIO(nodes_that_lack_memory_for_a_while_find_together_afterwards)
     const struct rf_gossip_tag tags[] = {{"n", value}};
     for (int i = 0; i < 200; i++) {
         snprintf(value, sizeof(value), "%d", i);
-        (void)!rf_gossip_set_tags(b.gossip, tags, 1, nullptr); /* may say -ENOMEM */
+        (void)rf_gossip_set_tags(b.gossip, tags, 1, nullptr); /* may say -ENOMEM */
         (void)consumer_sees(&a, "c", &is_alive);
         sleep_ms(10);
     }

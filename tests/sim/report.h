@@ -4,7 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -111,14 +110,14 @@ struct rf_report_head {
 };
 
 /* Errors: -EIO. */
-RF_NODISCARD int rf_report_print(const struct rf_report *report, const struct rf_report_head *head,
-                                 FILE *out, struct rf_error *err);
+[[nodiscard]] int rf_report_print(const struct rf_report *report, const struct rf_report_head *head,
+                                  FILE *out, struct rf_error *err);
 /* One object: version, scenario, command, seed, seeds, virtual_s, node_hours, processor_s, speed,
  * events, trace, pass, rows[{what, value (null: never), unit, aim, bound, pass}]. Errors: -EIO,
  * -ENOMEM. */
-RF_NODISCARD int rf_report_json(const struct rf_report *report, const struct rf_report_head *head,
-                                FILE *out, struct rf_error *err);
+[[nodiscard]] int rf_report_json(const struct rf_report *report, const struct rf_report_head *head,
+                                 FILE *out, struct rf_error *err);
 /* plot.c: draws the curves into the SVG file `path`. Errors: -EIO, after the
  * reason was printed. */
-RF_NODISCARD int rf_report_plot(const struct rf_report *report, const struct rf_report_head *head,
-                                const char *path, struct rf_error *err);
+[[nodiscard]] int rf_report_plot(const struct rf_report *report, const struct rf_report_head *head,
+                                 const char *path, struct rf_error *err);

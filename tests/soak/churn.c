@@ -21,7 +21,6 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -81,9 +80,9 @@ struct churn {
 
 static struct churn churn;
 
-_Noreturn static void fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
+[[noreturn]] static void fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-_Noreturn static void fail(const char *format, ...)
+[[noreturn]] static void fail(const char *format, ...)
 {
     va_list args;
     va_start(args, format);

@@ -149,7 +149,7 @@ static void *read_on(void *argument)
 static struct rf_histogram *histogram_new(void)
 {
     struct rf_histogram *histogram =
-        aligned_alloc(_Alignof(struct rf_histogram), sizeof(*histogram));
+        aligned_alloc(alignof(struct rf_histogram), sizeof(*histogram));
     assert_non_null(histogram);
     rf_histogram_clear(histogram);
     return histogram;

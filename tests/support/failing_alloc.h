@@ -7,7 +7,6 @@
 #pragma once
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 void *__real_malloc(size_t size);
@@ -23,7 +22,7 @@ void *__wrap_aligned_alloc(size_t alignment, size_t size);
 int __wrap_posix_memalign(void **ret, size_t alignment, size_t size);
 
 /* The thread's allocation with this number, counted down from now on, fails; 0: none. */
-static _Thread_local size_t failing_alloc_in;
+static thread_local size_t failing_alloc_in;
 
 static bool failing_alloc_is_now(void)
 {

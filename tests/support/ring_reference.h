@@ -10,7 +10,6 @@
 #pragma once
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -55,7 +54,7 @@ static inline uint64_t reference_splitmix(uint64_t seed, uint64_t index)
 /* Point i of v2 is in the sector of rank i % 1024 in layer i / 1024. The last layer is cached. */
 static inline uint64_t reference_v2_point(const char *id, uint32_t i)
 {
-    static _Thread_local uint64_t cached, by_rank[1024];
+    static thread_local uint64_t cached, by_rank[1024];
     const uint64_t layer = reference_splitmix(XXH3_64bits(id, strlen(id)), i / 1024);
     const uint64_t a = layer & UINT32_MAX, b = layer >> 32;
     for (uint64_t sector = 0; layer != cached && sector < 1024; sector++) {

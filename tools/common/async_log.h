@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/base/error.h"
@@ -20,7 +19,7 @@ struct rf_async_log;
  * Starts the thread for `fd`, which is borrowed. The thread runs until the process exits; it cannot
  * be stopped, because it may be blocked in write. Errors: -EAGAIN, -ENOMEM.
  */
-RF_NODISCARD int rf_async_log_start(int fd, struct rf_async_log **ret_log, struct rf_error *err);
+[[nodiscard]] int rf_async_log_start(int fd, struct rf_async_log **ret_log, struct rf_error *err);
 
 /* Queues `text` as one line, with control characters as \xNN. Never waits for the reader. */
 void rf_async_log_put(struct rf_async_log *log, const char *text);

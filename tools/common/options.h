@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -98,18 +97,18 @@ static inline const char *rf_options_given_text(const struct rf_options_given *g
  * Errors: -EINVAL, with a message such as "unknown option '-adr', perhaps -addr". An
  * invalid default in the table aborts the process.
  */
-RF_NODISCARD int rf_options_parse(const struct rf_options *options, int argc, char **argv,
-                                  struct rf_options_given *given, struct rf_error *err);
+[[nodiscard]] int rf_options_parse(const struct rf_options *options, int argc, char **argv,
+                                   struct rf_options_given *given, struct rf_error *err);
 
 /* Handles one -name=value, as rf_options_parse does. Errors: -EINVAL. */
-RF_NODISCARD int rf_options_assign(const struct rf_options *options, const struct rf_option *option,
-                                   const char *value, struct rf_options_given *given,
-                                   struct rf_error *err);
+[[nodiscard]] int rf_options_assign(const struct rf_options *options,
+                                    const struct rf_option *option, const char *value,
+                                    struct rf_options_given *given, struct rf_error *err);
 
 /* Validates and stores a value, replacing any earlier one. Borrows `value`. Not for NESTED options.
  * Errors: -EINVAL. */
-RF_NODISCARD int rf_options_set(const struct rf_option *option, const char *value,
-                                struct rf_error *err);
+[[nodiscard]] int rf_options_set(const struct rf_option *option, const char *value,
+                                 struct rf_error *err);
 
 /* Looks up "-name", "--name" or "-name=value"; NULL if unknown. *ret_value is the text after '=',
  * or NULL. */
@@ -135,14 +134,14 @@ void rf_options_print(const struct rf_options *options, uint32_t scope, FILE *st
 void rf_options_print_text(const char *text, int indent, FILE *stream);
 
 /* Parses a number as RF_OPTION_NUMBER does. Errors: -EINVAL, "NAME '0': allowed 1..65535". */
-RF_NODISCARD int rf_options_parse_number(const char *name, const char *text, uint64_t min,
-                                         uint64_t max, uint64_t *ret_number, struct rf_error *err);
+[[nodiscard]] int rf_options_parse_number(const char *name, const char *text, uint64_t min,
+                                          uint64_t max, uint64_t *ret_number, struct rf_error *err);
 
 /* Users of Serf expect -encrypt KEY. Ignoring its variable would leave their gossip unencrypted. */
 #define RF_KEY_VARIABLE "REGFAST_ENCRYPT"
 
 /* Returns -EINVAL, with the remedy for a gossip key in `source`, an option or a variable. */
-RF_NODISCARD int rf_options_refuse_key(const char *source, struct rf_error *err);
+[[nodiscard]] int rf_options_refuse_key(const char *source, struct rf_error *err);
 
 /* Whether the option takes its `implied_value` rather than the next argument, which may be "". */
 bool rf_option_is_implied(const struct rf_option *option, const char *next_argument);

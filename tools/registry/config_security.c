@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/registry/config_security.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

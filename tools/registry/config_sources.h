@@ -39,8 +39,8 @@ struct rf_config_sources {
  * Ownership: the option values point into `sources`. Call rf_config_sources_fini, also after an
  * error. Errors:    -EINVAL, naming the line or variable; -errno from reading the file; -ENOMEM.
  */
-RF_NODISCARD int rf_config_sources_read(struct rf_config_sources *sources, const char *path,
-                                        struct rf_error *err);
+[[nodiscard]] int rf_config_sources_read(struct rf_config_sources *sources, const char *path,
+                                         struct rf_error *err);
 void rf_config_sources_fini(struct rf_config_sources *sources);
 
 /* The effective value of table[index]: from a source, else the default, else "". */

@@ -2,7 +2,6 @@
 #include "tools/registry/cpu_quota.h"
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/param.h>
 

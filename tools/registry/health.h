@@ -26,7 +26,7 @@ struct rf_health_monitor {
 };
 
 /* Errors: -EMFILE, -EAGAIN. Call rf_health_monitor_stop in either case. */
-RF_NODISCARD int rf_health_monitor_start(struct rf_health_monitor *monitor, struct rf_error *err);
+[[nodiscard]] int rf_health_monitor_start(struct rf_health_monitor *monitor, struct rf_error *err);
 
 /* Call it before the server stops. Accepts a monitor that is zeroed or stopped. */
 void rf_health_monitor_stop(struct rf_health_monitor *monitor);

@@ -27,11 +27,11 @@ void rf_registry_placement_prepare(struct rf_registry_placement *placement,
                                    struct rf_gossip_config *gossip);
 
 /* Call it with each status of gossip. Errors: -EPERM the cluster has another placement. */
-RF_NODISCARD int rf_registry_placement_poll(struct rf_registry_placement *placement,
-                                            const struct rf_gossip_status *status,
-                                            struct rf_error *err);
+[[nodiscard]] int rf_registry_placement_poll(struct rf_registry_placement *placement,
+                                             const struct rf_gossip_status *status,
+                                             struct rf_error *err);
 
 /* Waits briefly for the check if the registry would otherwise answer from members that it saved
  * under another placement. Errors: as above. */
-RF_NODISCARD int rf_registry_placement_await(struct rf_registry_placement *placement,
-                                             struct rf_gossip *gossip, struct rf_error *err);
+[[nodiscard]] int rf_registry_placement_await(struct rf_registry_placement *placement,
+                                              struct rf_gossip *gossip, struct rf_error *err);

@@ -14,6 +14,6 @@
  * Errors: RF_ENOTFOUND no registry serves clients there; for other codes see the message.
  * Threads: any. Blocks for up to the default call timeout.
  */
-RF_NODISCARD int rf_client_find_gossip(const struct rf_host_port *registry,
-                                       struct rf_address *addresses, int addresses_max,
-                                       struct rf_error *err);
+[[nodiscard]] int rf_client_find_gossip(const struct rf_host_port *registry,
+                                        struct rf_address *addresses, int addresses_max,
+                                        struct rf_error *err);

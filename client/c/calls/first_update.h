@@ -14,5 +14,5 @@
  * Errors: RF_ENOTFOUND the group has no members; RF_ELIMIT; -ETIMEDOUT the registry was silent for
  * half of the remaining time; -ESHUTDOWN; any error of a connection or of the registry.
  */
-RF_NODISCARD int rf_first_update_read(const struct rf_request *request,
-                                      struct regfast_member_list **ret_list, struct rf_error *err);
+[[nodiscard]] int rf_first_update_read(const struct rf_request *request,
+                                       struct regfast_member_list **ret_list, struct rf_error *err);

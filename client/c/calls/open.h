@@ -8,5 +8,6 @@
 #include "core/base/error.h"
 
 /* Like regfast_open without options, but it ignores the environment. */
-RF_NODISCARD int rf_client_open_plaintext(const char *registries,
-                                          struct regfast_client **ret_client, struct rf_error *err);
+[[nodiscard]] int rf_client_open_plaintext(const char *registries,
+                                           struct regfast_client **ret_client,
+                                           struct rf_error *err);

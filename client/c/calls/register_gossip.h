@@ -14,7 +14,7 @@
  * which this function changes. The callbacks get the registration as their context.
  * Errors: as regfast_register.
  */
-RF_NODISCARD int
+[[nodiscard]] int
 rf_register_start_gossip(struct regfast_registration *registration,
                          const struct regfast_register_options *options, char *registries,
                          void (*on_state)(void *context, enum rf_gossip_state state),

@@ -26,13 +26,13 @@ struct rf_request {
  * Validates the arguments and locks the client until rf_client_leave.
  * Errors: -EINVAL names the argument; as for rf_client_enter.
  */
-RF_NODISCARD int rf_request_enter(struct rf_request *request, struct rf_error *err);
+[[nodiscard]] int rf_request_enter(struct rf_request *request, struct rf_error *err);
 
 /*
  * Validates the arguments of a blocking call, and references the client until rf_client_unref.
  * Errors: -EINVAL names the argument; as for rf_client_ref.
  */
-RF_NODISCARD int rf_request_begin(struct rf_request *request, struct rf_error *err);
+[[nodiscard]] int rf_request_begin(struct rf_request *request, struct rf_error *err);
 
 /* The number of leading keys that fit in one request. */
 size_t rf_request_fit(const struct rf_request *request);
@@ -48,8 +48,8 @@ size_t rf_request_encode(const struct rf_request *request, uint8_t *out, size_t 
  * Returns the result of `take`.
  * Errors: -ENOMEM; as for rf_client_call.
  */
-RF_NODISCARD int rf_request_send(const struct rf_request *request, struct rf_call *call,
-                                 struct rf_error *err);
+[[nodiscard]] int rf_request_send(const struct rf_request *request, struct rf_call *call,
+                                  struct rf_error *err);
 
 /* Runs an entire call: begins it, sends it, releases the client, and reports any error. */
 int rf_request_do(struct rf_request *request, struct rf_call *call, char *errbuf,

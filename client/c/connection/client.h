@@ -18,7 +18,7 @@ uint64_t rf_client_deadline_ns(const struct regfast_client *client);
  * Errors: -ESHUTDOWN another thread is closing the client; in a forked child, REGFAST_EFORKED for a
  * background client, and the errors of rf_link_after_fork.
  */
-RF_NODISCARD int rf_client_ref(struct regfast_client *client, struct rf_error *err);
+[[nodiscard]] int rf_client_ref(struct regfast_client *client, struct rf_error *err);
 void rf_client_unref(struct regfast_client *client);
 
 /*
@@ -26,29 +26,29 @@ void rf_client_unref(struct regfast_client *client);
  * reference, and not the lock. `take` runs under the lock, possibly in another thread.
  * Errors: as documented in regfast.h.
  */
-RF_NODISCARD int rf_client_call(struct regfast_client *client, struct rf_call *call,
-                                struct rf_error *err);
+[[nodiscard]] int rf_client_call(struct regfast_client *client, struct rf_call *call,
+                                 struct rf_error *err);
 
 /*
  * Locks the client until rf_client_leave.
  * Errors: -ETIMEDOUT the lock was not acquired in time; as for rf_client_ref.
  */
-RF_NODISCARD int rf_client_enter(struct regfast_client *client, uint64_t deadline_ns,
-                                 struct rf_error *err);
+[[nodiscard]] int rf_client_enter(struct regfast_client *client, uint64_t deadline_ns,
+                                  struct rf_error *err);
 void rf_client_leave(struct regfast_client *client);
 
 /*
  * Waits for a watch to change, until `deadline_ns`. The caller holds the lock. May return early.
  * Errors: as for rf_lock_wait_change.
  */
-RF_NODISCARD int rf_client_wait_change(struct regfast_client *client, uint64_t deadline_ns,
-                                       struct rf_error *err);
+[[nodiscard]] int rf_client_wait_change(struct regfast_client *client, uint64_t deadline_ns,
+                                        struct rf_error *err);
 
 /*
  * Starts the background thread, which makes the client thread-safe.
  * Errors: -ENOMEM; -EAGAIN the thread could not be created.
  */
-RF_NODISCARD int rf_client_start_thread(struct regfast_client *client, struct rf_error *err);
+[[nodiscard]] int rf_client_start_thread(struct regfast_client *client, struct rf_error *err);
 
 /* Fails the calls of other threads, waits for them to return, and stops the background thread. */
 void rf_client_stop_thread(struct regfast_client *client);

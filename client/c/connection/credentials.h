@@ -55,9 +55,9 @@ bool rf_credentials_have_token(const struct rf_credentials_options *options);
  * Reads the files into `credentials`, which is all zero. Call rf_credentials_fini in any case.
  * Errors: -EINVAL a value or file is empty or invalid; -ENOENT, -EACCES and others from a file.
  */
-RF_NODISCARD int rf_credentials_init(struct rf_credentials *credentials,
-                                     const struct rf_credentials_options *options,
-                                     struct rf_error *err);
+[[nodiscard]] int rf_credentials_init(struct rf_credentials *credentials,
+                                      const struct rf_credentials_options *options,
+                                      struct rf_error *err);
 void rf_credentials_fini(struct rf_credentials *credentials);
 
 /* Copies the present values. The copy never reads a file, and needs rf_credentials_fini. */
@@ -83,9 +83,9 @@ bool rf_credentials_has_new_token(const struct rf_credentials *credentials);
 
 /* Checks a connection to `peer` without TLS. Errors: RF_ETLS it would carry a token off this host.
  */
-RF_NODISCARD int rf_credentials_check_plaintext(const struct rf_credentials *credentials,
-                                                const struct rf_address *peer,
-                                                struct rf_error *err);
+[[nodiscard]] int rf_credentials_check_plaintext(const struct rf_credentials *credentials,
+                                                 const struct rf_address *peer,
+                                                 struct rf_error *err);
 
 /* Adds to the message of a refusal that a file could not be read again, if so. */
 void rf_credentials_explain(const struct rf_credentials *credentials, struct rf_error *refusal);

@@ -12,7 +12,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/base/error.h"
@@ -55,7 +54,7 @@ void rf_dial_start(struct rf_dial *dial, int epoll_fd, uint64_t timeout_ns,
  * Returns 1 once connected, and the caller then owns *ret_fd. Returns 0 while in progress.
  * Errors: the last failure once all addresses have failed, or a local error (rf_dial_is_local).
  */
-RF_NODISCARD int rf_dial_step(struct rf_dial *dial, uint64_t now_ns, int *ret_fd);
+[[nodiscard]] int rf_dial_step(struct rf_dial *dial, uint64_t now_ns, int *ret_fd);
 
 /* When rf_dial_step is next due without an event. */
 uint64_t rf_dial_deadline_ns(const struct rf_dial *dial);

@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -54,8 +53,8 @@ struct rf_link {
  * to connecting to one address, and again to the TLS handshake if there is another address or
  * registry to try. Errors: -EMFILE, -ENFILE, -ENOMEM.
  */
-RF_NODISCARD int rf_link_init(struct rf_link *link, struct rf_credentials *credentials,
-                              uint64_t connect_timeout_ns, struct rf_error *err);
+[[nodiscard]] int rf_link_init(struct rf_link *link, struct rf_credentials *credentials,
+                               uint64_t connect_timeout_ns, struct rf_error *err);
 void rf_link_fini(struct rf_link *link);
 
 /*
@@ -69,7 +68,7 @@ void rf_link_drop(struct rf_link *link);
  * In a forked child: calls rf_link_drop and opens new descriptors.
  * Errors: as for rf_link_init; the call may be repeated.
  */
-RF_NODISCARD int rf_link_after_fork(struct rf_link *link, struct rf_error *err);
+[[nodiscard]] int rf_link_after_fork(struct rf_link *link, struct rf_error *err);
 
 /*
  * Starts resolving and connecting; rf_link_step continues. The link keeps the
@@ -78,8 +77,8 @@ RF_NODISCARD int rf_link_after_fork(struct rf_link *link, struct rf_error *err);
  * name whose last addresses are known.
  * Errors: as for rf_name_refresh; the link stays closed.
  */
-RF_NODISCARD int rf_link_start(struct rf_link *link, struct rf_registry *registry,
-                               uint64_t timeout_ns, struct rf_error *err);
+[[nodiscard]] int rf_link_start(struct rf_link *link, struct rf_registry *registry,
+                                uint64_t timeout_ns, struct rf_error *err);
 
 /* Rejects the connected address: the next connection to this name starts after it. */
 void rf_link_reject(struct rf_link *link);
@@ -90,7 +89,7 @@ void rf_link_reject(struct rf_link *link);
  * Errors: the last failure once all addresses have failed; RF_ETLS and others from the first one
  * that connected, which is then rejected. The link is closed.
  */
-RF_NODISCARD int rf_link_step(struct rf_link *link, uint64_t now_ns, struct rf_error *err);
+[[nodiscard]] int rf_link_step(struct rf_link *link, uint64_t now_ns, struct rf_error *err);
 
 /* When rf_link_step is next due without an event, or UINT64_MAX. */
 uint64_t rf_link_deadline_ns(const struct rf_link *link);
@@ -99,7 +98,7 @@ uint64_t rf_link_deadline_ns(const struct rf_link *link);
  * Adopts a connected stream socket.
  * Errors: -ENOMEM, -ENOSPC from epoll; `fd` is then closed.
  */
-RF_NODISCARD int rf_link_adopt(struct rf_link *link, int fd, struct rf_error *err);
+[[nodiscard]] int rf_link_adopt(struct rf_link *link, int fd, struct rf_error *err);
 
 void rf_link_close(struct rf_link *link);
 
@@ -107,14 +106,14 @@ void rf_link_close(struct rf_link *link);
  * Reads once into the session's buffer. Returns 0, also if nothing has arrived.
  * Errors: -ECONNRESET, also for an orderly EOF; other -errno.
  */
-RF_NODISCARD int rf_link_receive(struct rf_link *link, struct rf_session *session);
+[[nodiscard]] int rf_link_receive(struct rf_link *link, struct rf_session *session);
 
 /*
  * Sends the session's output. Returns 1 if none is left, or 0 if it would block.
  * Errors: -errno.
  */
-RF_NODISCARD int rf_link_flush(struct rf_link *link, struct rf_session *session,
-                               struct rf_error *err);
+[[nodiscard]] int rf_link_flush(struct rf_link *link, struct rf_session *session,
+                                struct rf_error *err);
 
 /* Whether there is input to read or output to send, so that waiting for an event would be wrong. */
 bool rf_link_is_ready(const struct rf_link *link, const struct rf_session *session);

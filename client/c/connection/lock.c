@@ -2,7 +2,6 @@
 #include "client/c/connection/lock.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <time.h>
 

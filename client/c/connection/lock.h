@@ -6,7 +6,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/base/error.h"
@@ -14,7 +13,7 @@
 struct rf_lock;
 
 /* Errors: -ENOMEM. */
-RF_NODISCARD int rf_lock_new(struct rf_lock **ret_lock, struct rf_error *err);
+[[nodiscard]] int rf_lock_new(struct rf_lock **ret_lock, struct rf_error *err);
 
 /* No thread may be using the lock. NULL is allowed. */
 void rf_lock_free(struct rf_lock *lock);
@@ -23,17 +22,17 @@ void rf_lock_free(struct rf_lock *lock);
  * Acquires the lock.
  * Errors: -ETIMEDOUT the deadline passed; -ESHUTDOWN the lock is closed.
  */
-RF_NODISCARD int rf_lock_acquire(struct rf_lock *lock, uint64_t deadline_ns, struct rf_error *err);
+[[nodiscard]] int rf_lock_acquire(struct rf_lock *lock, uint64_t deadline_ns, struct rf_error *err);
 void rf_lock_release(struct rf_lock *lock);
 
 /* Acquires the lock if it is free and open. */
-RF_NODISCARD bool rf_lock_try_acquire(struct rf_lock *lock);
+[[nodiscard]] bool rf_lock_try_acquire(struct rf_lock *lock);
 
 /*
  * Keeps the lock from being freed until rf_lock_unref, without holding it.
  * Errors: -ESHUTDOWN.
  */
-RF_NODISCARD int rf_lock_ref(struct rf_lock *lock, struct rf_error *err);
+[[nodiscard]] int rf_lock_ref(struct rf_lock *lock, struct rf_error *err);
 void rf_lock_unref(struct rf_lock *lock);
 
 /* Sets the message for -ETIMEDOUT or -ESHUTDOWN, and returns `code`, which may also be 0. */
@@ -44,8 +43,8 @@ int rf_lock_explain(int code, struct rf_error *err);
  * wake up spuriously.
  * Errors: as for rf_lock_acquire; the caller then does not hold the lock.
  */
-RF_NODISCARD int rf_lock_wait_change(struct rf_lock *lock, uint64_t deadline_ns,
-                                     struct rf_error *err);
+[[nodiscard]] int rf_lock_wait_change(struct rf_lock *lock, uint64_t deadline_ns,
+                                      struct rf_error *err);
 
 /* Wakes all threads in rf_lock_wait_change. The caller holds the lock. */
 void rf_lock_notify_change(struct rf_lock *lock);

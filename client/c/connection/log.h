@@ -4,8 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "core/base/error.h"
 
 void rf_application_log_set(void (*log)(const char *line));

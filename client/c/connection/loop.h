@@ -47,4 +47,4 @@ void rf_client_reset_link(struct regfast_client *client);
  * Adopts a connected socket as the link to the next registry.
  * Errors: as for rf_link_adopt.
  */
-RF_NODISCARD int rf_client_adopt(struct regfast_client *client, int fd, struct rf_error *err);
+[[nodiscard]] int rf_client_adopt(struct regfast_client *client, int fd, struct rf_error *err);

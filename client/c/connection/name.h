@@ -30,14 +30,14 @@ struct rf_name {
  * Starts a lookup unless one is running. Only a new lookup uses `event_fd` and `slow_ns`.
  * Errors: as for rf_lookup_start, but only if the name has no addresses.
  */
-RF_NODISCARD int rf_name_refresh(struct rf_name *name, const struct rf_host_port *host_port,
-                                 int event_fd, uint64_t slow_ns, struct rf_error *err);
+[[nodiscard]] int rf_name_refresh(struct rf_name *name, const struct rf_host_port *host_port,
+                                  int event_fd, uint64_t slow_ns, struct rf_error *err);
 
 /*
  * After rf_name_refresh: returns 1 if the addresses should be used now, or 0 to wait.
  * Errors: that of the lookup, but only if the name has no addresses.
  */
-RF_NODISCARD int rf_name_poll(struct rf_name *name, uint64_t now_ns, struct rf_error *err);
+[[nodiscard]] int rf_name_poll(struct rf_name *name, uint64_t now_ns, struct rf_error *err);
 
 /*
  * Shuffles the addresses in the preferred network, as each lookup does, and puts them before the

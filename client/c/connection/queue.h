@@ -9,7 +9,6 @@
 #pragma once
 
 #include <pthread.h>
-#include <stdbool.h>
 
 #include "client/c/connection/call.h"
 
@@ -27,7 +26,7 @@ void rf_call_queue_fini(struct rf_call_queue *queue);
  * Appends a call. Returns 1 if the caller must wake the consumer, otherwise 0.
  * Errors: -ESHUTDOWN the queue is closed.
  */
-RF_NODISCARD int rf_call_queue_push(struct rf_call_queue *queue, struct rf_call *call);
+[[nodiscard]] int rf_call_queue_push(struct rf_call_queue *queue, struct rf_call *call);
 
 /* Removes a call. Returns false if the consumer has already taken it. */
 bool rf_call_queue_cancel(struct rf_call_queue *queue, struct rf_call *call);

@@ -11,7 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -64,8 +63,8 @@ struct rf_registries {
  * Parses "HOST:PORT,HOST:PORT,...".
  * Errors: -EINVAL.
  */
-RF_NODISCARD int rf_registries_init(struct rf_registries *registries, const char *text,
-                                    bool in_order, uint64_t seed, struct rf_error *err);
+[[nodiscard]] int rf_registries_init(struct rf_registries *registries, const char *text,
+                                     bool in_order, uint64_t seed, struct rf_error *err);
 
 /* Abandons the lookups of their names. `registries` may be all zero. */
 void rf_registries_fini(struct rf_registries *registries);

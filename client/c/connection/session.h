@@ -16,7 +16,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -81,36 +80,36 @@ void rf_session_fini(struct rf_session *session);
  * Resets the session for a new connection.
  * Errors: -ENOMEM.
  */
-RF_NODISCARD int rf_session_begin(struct rf_session *session, uint64_t now_ns,
-                                  struct rf_error *err);
+[[nodiscard]] int rf_session_begin(struct rf_session *session, uint64_t now_ns,
+                                   struct rf_error *err);
 
 /*
  * Queues a copy of a request and assigns its request id. `token` (not NULL) is returned with the
  * reply.
  * Errors: -ENOMEM; nothing is queued.
  */
-RF_NODISCARD int rf_session_request(struct rf_session *session, const uint8_t *frame,
-                                    size_t frame_size, void *token, struct rf_error *err);
+[[nodiscard]] int rf_session_request(struct rf_session *session, const uint8_t *frame,
+                                     size_t frame_size, void *token, struct rf_error *err);
 
 /*
  * Queues AUTH with a valid bearer token. If `token` is NULL, its reply is no event, and a refusal
  * fails the session. Otherwise the reply is returned with `token`, whatever its status.
  * Errors: -ENOMEM.
  */
-RF_NODISCARD int rf_session_authenticate(struct rf_session *session, const char *bearer_token,
-                                         void *token, struct rf_error *err);
+[[nodiscard]] int rf_session_authenticate(struct rf_session *session, const char *bearer_token,
+                                          void *token, struct rf_error *err);
 
 /*
  * Queues a valid PUT or DELETE. Its reply is an update without a token. Replies to earlier lease
  * requests are discarded from now on.
  * Errors: -ENOMEM; nothing is queued.
  */
-RF_NODISCARD int rf_session_lease(struct rf_session *session,
-                                  const struct rf_lease_request *request, struct rf_error *err);
+[[nodiscard]] int rf_session_lease(struct rf_session *session,
+                                   const struct rf_lease_request *request, struct rf_error *err);
 
 /* Asks for the list of registries, now and after each change. A refusal is ignored.
  * Errors: -ENOMEM. */
-RF_NODISCARD int rf_session_discover(struct rf_session *session, struct rf_error *err);
+[[nodiscard]] int rf_session_discover(struct rf_session *session, struct rf_error *err);
 
 /* Cancels a request: its reply will be discarded. */
 void rf_session_cancel(struct rf_session *session, const void *token);
@@ -119,9 +118,9 @@ void rf_session_cancel(struct rf_session *session, const void *token);
  * Starts a watch, or repeats the request of one that the registry has refused.
  * Errors: RF_ELIMIT this connection has used up its watches; -ENOMEM.
  */
-RF_NODISCARD int rf_session_watch(struct rf_session *session, uint64_t now_ns,
-                                  const struct rf_wire_watch_request *request, void *token,
-                                  struct rf_error *err);
+[[nodiscard]] int rf_session_watch(struct rf_session *session, uint64_t now_ns,
+                                   const struct rf_wire_watch_request *request, void *token,
+                                   struct rf_error *err);
 
 /* Discards further updates of a watch. The protocol cannot cancel one. */
 void rf_session_unwatch(struct rf_session *session, const void *token);
@@ -137,8 +136,8 @@ void rf_session_received(struct rf_session *session, size_t size);
  * RF_ELIMIT a protocol violation; a connection error sent by the registry, such as RF_EVERSION;
  * RF_EAUTH, RF_EDENIED the reply to AUTH, or a revocation; -ENOMEM.
  */
-RF_NODISCARD int rf_session_next(struct rf_session *session, uint64_t now_ns,
-                                 struct rf_session_event *ret_event, struct rf_error *err);
+[[nodiscard]] int rf_session_next(struct rf_session *session, uint64_t now_ns,
+                                  struct rf_session_event *ret_event, struct rf_error *err);
 
 /* The bytes to send. *ret_size may be 0. */
 const uint8_t *rf_session_output(const struct rf_session *session, size_t *ret_size);
@@ -148,7 +147,8 @@ void rf_session_sent(struct rf_session *session, size_t size);
  * Sends a heartbeat if one is due.
  * Errors: -ETIMEDOUT the last one was not answered; -ENOMEM.
  */
-RF_NODISCARD int rf_session_tick(struct rf_session *session, uint64_t now_ns, struct rf_error *err);
+[[nodiscard]] int rf_session_tick(struct rf_session *session, uint64_t now_ns,
+                                  struct rf_error *err);
 
 /* When rf_session_tick is next due, or UINT64_MAX. */
 uint64_t rf_session_deadline_ns(const struct rf_session *session);

@@ -5,7 +5,6 @@
 #pragma once
 
 #include <openssl/types.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
@@ -24,8 +23,8 @@ struct rf_tls_client;
  * connections use it.
  * Errors:    -EINVAL `pem` is not a list of certificates; -ENOMEM.
  */
-RF_NODISCARD int rf_tls_client_context_new(struct rf_slice pem, SSL_CTX **ret_context,
-                                           struct rf_error *err);
+[[nodiscard]] int rf_tls_client_context_new(struct rf_slice pem, SSL_CTX **ret_context,
+                                            struct rf_error *err);
 
 /* A context counts its references. Both functions accept NULL. */
 SSL_CTX *rf_tls_client_context_retain(SSL_CTX *context);
@@ -37,8 +36,8 @@ void rf_tls_client_context_free(SSL_CTX *context);
  * borrowed until the handshake ends.
  * Errors: -ENOMEM.
  */
-RF_NODISCARD int rf_tls_client_new(SSL_CTX *context, const char *name, const char *other_name,
-                                   int fd, struct rf_tls_client **ret_tls, struct rf_error *err);
+[[nodiscard]] int rf_tls_client_new(SSL_CTX *context, const char *name, const char *other_name,
+                                    int fd, struct rf_tls_client **ret_tls, struct rf_error *err);
 
 /* Whether the certificate of the verified peer has this host name or IP address. */
 bool rf_tls_client_has_name(const struct rf_tls_client *tls, const char *name);
@@ -53,17 +52,17 @@ void rf_tls_client_free(struct rf_tls_client *tls);
  * Returns 1 once the peer is verified. Otherwise it returns 0, and sets *ret_wants_to_send.
  * Errors: RF_ETLS, with the remedy; -ECONNRESET the peer has closed the connection.
  */
-RF_NODISCARD int rf_tls_client_handshake(struct rf_tls_client *tls, bool *ret_wants_to_send,
-                                         struct rf_error *err);
+[[nodiscard]] int rf_tls_client_handshake(struct rf_tls_client *tls, bool *ret_wants_to_send,
+                                          struct rf_error *err);
 
 /*
  * Each transfers at most one record, and returns its size, or 0 if it would block. A send that
  * would block must be repeated with the same leading bytes, which may have moved.
  * Errors: -ECONNRESET, also for an orderly end; -EPROTO; other -errno.
  */
-RF_NODISCARD ssize_t rf_tls_client_receive(struct rf_tls_client *tls, uint8_t *data, size_t size);
-RF_NODISCARD ssize_t rf_tls_client_send(struct rf_tls_client *tls, const uint8_t *data,
-                                        size_t size);
+[[nodiscard]] ssize_t rf_tls_client_receive(struct rf_tls_client *tls, uint8_t *data, size_t size);
+[[nodiscard]] ssize_t rf_tls_client_send(struct rf_tls_client *tls, const uint8_t *data,
+                                         size_t size);
 
 /* Whether input is buffered here, for which the socket will not become readable. */
 bool rf_tls_client_has_input(const struct rf_tls_client *tls);

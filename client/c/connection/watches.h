@@ -48,8 +48,8 @@ struct regfast_watch {
  * Starts all watches on a new connection.
  * Errors: as for rf_session_watch.
  */
-RF_NODISCARD int rf_client_watches_begin(struct regfast_client *client, uint64_t now_ns,
-                                         struct rf_error *err);
+[[nodiscard]] int rf_client_watches_begin(struct regfast_client *client, uint64_t now_ns,
+                                          struct rf_error *err);
 
 /* Call when the connection is lost. */
 void rf_client_watches_lost(struct regfast_client *client);
@@ -58,15 +58,15 @@ void rf_client_watches_lost(struct regfast_client *client);
 void rf_client_watches_missed(struct regfast_client *client, uint64_t now_ns);
 
 /* Handles a watch page or heartbeat reply. Any error makes the connection unusable. */
-RF_NODISCARD int rf_client_watches_event(struct regfast_client *client,
-                                         const struct rf_session_event *event, uint64_t now_ns,
-                                         struct rf_error *err);
+[[nodiscard]] int rf_client_watches_event(struct regfast_client *client,
+                                          const struct rf_session_event *event, uint64_t now_ns,
+                                          struct rf_error *err);
 
 /*
  * Publishes the deferred updates that are due. Call it once the available input has been read.
  * Errors: -ENOMEM, which makes the connection unusable.
  */
-RF_NODISCARD int rf_client_watches_publish(struct regfast_client *client, struct rf_error *err);
+[[nodiscard]] int rf_client_watches_publish(struct regfast_client *client, struct rf_error *err);
 
 /*
  * Calls rf_replica_tidy at growing intervals after a page, until the heartbeats take over. Readers
@@ -84,14 +84,14 @@ void rf_client_watches_build(struct regfast_client *client, uint64_t now_ns);
  * Creates and starts a watch. It starts with the copy of `inherited`, which may be NULL.
  * Errors: RF_ELIMIT, -ENOMEM.
  */
-RF_NODISCARD int rf_client_watch_new(struct regfast_client *client, const char *group,
-                                     const struct regfast_watch *inherited,
-                                     struct regfast_watch **ret_watch, struct rf_error *err);
+[[nodiscard]] int rf_client_watch_new(struct regfast_client *client, const char *group,
+                                      const struct regfast_watch *inherited,
+                                      struct regfast_watch **ret_watch, struct rf_error *err);
 
 /* Validates a watch that a registration's thread is to follow. `option` names it in the message.
  * `group` may be NULL. Errors: -EINVAL, REGFAST_EFORKED. */
-RF_NODISCARD int rf_watch_check_background(const struct regfast_watch *watch, const char *option,
-                                           const char *group, struct rf_error *err);
+[[nodiscard]] int rf_watch_check_background(const struct regfast_watch *watch, const char *option,
+                                            const char *group, struct rf_error *err);
 
 /* Detaches a watch from its client. Free it with rf_client_watch_free. */
 void rf_client_watch_end(struct regfast_watch *watch);

@@ -18,13 +18,13 @@ struct rf_reporter;
  * Ownership: free *ret_reporter with rf_reporter_free. It is NULL for a member that gossips.
  * Errors: -EINVAL, -ENOMEM.
  */
-RF_NODISCARD int rf_reporter_new(const struct regfast_register_options *options,
-                                 struct rf_runner *runner, struct rf_reporter **ret_reporter,
-                                 struct rf_error *err);
+[[nodiscard]] int rf_reporter_new(const struct regfast_register_options *options,
+                                  struct rf_runner *runner, struct rf_reporter **ret_reporter,
+                                  struct rf_error *err);
 
 /* `exclusive` may be NULL, and must live until rf_reporter_stop. Errors: -EAGAIN, -ENOMEM. */
-RF_NODISCARD int rf_reporter_start(struct rf_reporter *reporter, struct rf_exclusive *exclusive,
-                                   struct rf_error *err);
+[[nodiscard]] int rf_reporter_start(struct rf_reporter *reporter, struct rf_exclusive *exclusive,
+                                    struct rf_error *err);
 
 /* Implements regfast_served. Threads: any, until rf_reporter_free. */
 int rf_reporter_served(struct rf_reporter *reporter, const void *key, size_t key_size,

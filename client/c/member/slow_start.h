@@ -10,8 +10,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "client/c/member/lifecycle/runner.h"
 #include "client/c/regfast.h"
 #include "core/base/error.h"
@@ -24,24 +22,24 @@ struct rf_slow_start;
 typedef int rf_find_registries(void *context, char *text, size_t size);
 
 /* Validates the options for slow start, if it is on. Errors: -EINVAL. */
-RF_NODISCARD int rf_slow_start_check(const struct regfast_register_options *options,
-                                     struct rf_error *err);
+[[nodiscard]] int rf_slow_start_check(const struct regfast_register_options *options,
+                                      struct rf_error *err);
 
 /*
  * Starts the thread.
  * Ownership: free *ret_ramp with rf_slow_start_free.
  * Errors: -ENOMEM, -EAGAIN, and those of regfast_open.
  */
-RF_NODISCARD int rf_slow_start_new(const struct regfast_register_options *options,
-                                   struct rf_runner *runner, rf_find_registries *find_registries,
-                                   void *context, struct rf_slow_start **ret_ramp,
-                                   struct rf_error *err);
+[[nodiscard]] int rf_slow_start_new(const struct regfast_register_options *options,
+                                    struct rf_runner *runner, rf_find_registries *find_registries,
+                                    void *context, struct rf_slow_start **ret_ramp,
+                                    struct rf_error *err);
 
 /* The functions below accept NULL. */
 
 /* Returns 0 once the member has a weight.
  * Errors: -ETIMEDOUT not yet; -EINVAL the group is unsuitable; a refusal to read the group. */
-RF_NODISCARD int rf_slow_start_status(struct rf_slow_start *ramp, struct rf_error *err);
+[[nodiscard]] int rf_slow_start_status(struct rf_slow_start *ramp, struct rf_error *err);
 
 /* It follows rf_runner_close, and waits for the thread, which may be in a call to a registry. */
 void rf_slow_start_free(struct rf_slow_start *ramp);

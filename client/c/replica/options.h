@@ -13,9 +13,9 @@
  * Copies the caller's option struct, which starts with its size or is NULL, into `known`. Fields
  * that it lacks become zero. Fields beyond `known_size` must be zero. `name` is for the message.
  */
-RF_NODISCARD int rf_client_read_options(const char *name, const void *options, size_t size_min,
-                                        void *known, size_t known_size, struct rf_error *err);
+[[nodiscard]] int rf_client_read_options(const char *name, const void *options, size_t size_min,
+                                         void *known, size_t known_size, struct rf_error *err);
 
 /* Validates a caller's options, which may be NULL. The result borrows them. Errors: -EINVAL. */
-RF_NODISCARD int rf_match_options_read(const struct regfast_match_options *options,
-                                       struct rf_match_options *ret_options, struct rf_error *err);
+[[nodiscard]] int rf_match_options_read(const struct regfast_match_options *options,
+                                        struct rf_match_options *ret_options, struct rf_error *err);

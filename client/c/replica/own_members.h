@@ -23,8 +23,8 @@ struct rf_own_member {
 };
 
 /* The strings are copied, and NULL counts as empty. Errors: -ENOMEM. */
-RF_NODISCARD int rf_own_member_add(struct rf_own_member *member, const char *group, const char *id,
-                                   const char *addr);
+[[nodiscard]] int rf_own_member_add(struct rf_own_member *member, const char *group, const char *id,
+                                    const char *addr);
 
 /* Call it before a registry can list the new address. */
 void rf_own_member_set_addr(struct rf_own_member *member, const char *addr);

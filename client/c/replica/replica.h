@@ -13,7 +13,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "client/c/regfast.h"
@@ -24,8 +23,8 @@
 struct rf_replica;
 
 /* `group` has 1..RF_NAME_SIZE_MAX bytes, and is copied. Errors: -ENOMEM. */
-RF_NODISCARD int rf_replica_new(const char *group, struct rf_replica **ret_replica,
-                                struct rf_error *err);
+[[nodiscard]] int rf_replica_new(const char *group, struct rf_replica **ret_replica,
+                                 struct rf_error *err);
 
 /* Limits the bytes of the members, and separately those of the ring. Call it before any page. The
  * default admits every ring that a registry admits with its own default. */
@@ -42,9 +41,9 @@ bool rf_replica_is_inherited(const struct rf_replica *replica);
  * Gives a new replica the published state of an inherited one, as a stale copy.
  * Errors: -ENOMEM.
  */
-RF_NODISCARD int rf_replica_copy_inherited(struct rf_replica *replica,
-                                           const struct rf_replica *inherited,
-                                           struct rf_error *err);
+[[nodiscard]] int rf_replica_copy_inherited(struct rf_replica *replica,
+                                            const struct rf_replica *inherited,
+                                            struct rf_error *err);
 
 /* Call for each new connection, with the registry's address. Abandons any partial update. */
 void rf_replica_connected(struct rf_replica *replica, const char *server);
@@ -66,8 +65,9 @@ void rf_replica_resume(const struct rf_replica *replica, uint64_t *ret_instance,
  * digest mismatch, after which a snapshot is requested; RF_ELIMIT the group is too large, and the
  * copy is stale; -ENOMEM.
  */
-RF_NODISCARD int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply *page,
-                                 uint64_t now_ns, struct rf_error *err);
+[[nodiscard]] int rf_replica_page(struct rf_replica *replica,
+                                  const struct rf_wire_watch_reply *page, uint64_t now_ns,
+                                  struct rf_error *err);
 
 /* Whether the page is a complete delta that follows an accepted update on this connection. */
 bool rf_replica_can_defer(const struct rf_replica *replica, const struct rf_wire_watch_reply *page);
@@ -77,24 +77,24 @@ bool rf_replica_can_defer(const struct rf_replica *replica, const struct rf_wire
  * published, so that several share one rebuild of the ring. Call rf_replica_flush before any other
  * kind of page, and before rf_replica_disconnected.
  */
-RF_NODISCARD int rf_replica_defer(struct rf_replica *replica,
-                                  const struct rf_wire_watch_reply *page, uint64_t now_ns,
-                                  struct rf_error *err);
+[[nodiscard]] int rf_replica_defer(struct rf_replica *replica,
+                                   const struct rf_wire_watch_reply *page, uint64_t now_ns,
+                                   struct rf_error *err);
 
 /*
  * Publishes the deferred deltas. Returns 1, or 0 if there are none.
  * Errors: -ENOMEM, which makes the connection unusable.
  */
-RF_NODISCARD int rf_replica_flush(struct rf_replica *replica, uint64_t now_ns,
-                                  struct rf_error *err);
+[[nodiscard]] int rf_replica_flush(struct rf_replica *replica, uint64_t now_ns,
+                                   struct rf_error *err);
 
 /*
  * Applies a page from a stale registry, but only if nothing is published yet or the published
  * state came from the same registry. The copy becomes stale either way. Returns as rf_replica_page.
  */
-RF_NODISCARD int rf_replica_stale_page(struct rf_replica *replica,
-                                       const struct rf_wire_watch_reply *page, uint64_t now_ns,
-                                       struct rf_error *err);
+[[nodiscard]] int rf_replica_stale_page(struct rf_replica *replica,
+                                        const struct rf_wire_watch_reply *page, uint64_t now_ns,
+                                        struct rf_error *err);
 
 /* Without a copy: whether a registry has answered that it does not know the group yet, as in its
  * first 30 seconds. Threads: any. */
@@ -151,8 +151,8 @@ void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t sta
  * Lists the published members. Free the list with regfast_member_list_free.
  * Errors: REGFAST_ENOTREADY nothing is published yet; -ENOMEM.
  */
-RF_NODISCARD int rf_replica_members(struct rf_replica *replica,
-                                    struct regfast_member_list **ret_list, struct rf_error *err);
+[[nodiscard]] int rf_replica_members(struct rf_replica *replica,
+                                     struct regfast_member_list **ret_list, struct rf_error *err);
 
 /* Where the views (view.h) are published, for a reader that keeps one beyond a lookup. */
 struct rf_hazard *rf_replica_views(struct rf_replica *replica);
@@ -161,5 +161,5 @@ struct rf_hazard *rf_replica_views(struct rf_replica *replica);
  * Implements regfast_reader_new.
  * Errors: -ENOMEM.
  */
-RF_NODISCARD int rf_replica_reader_new(struct rf_replica *replica,
-                                       struct regfast_reader **ret_reader);
+[[nodiscard]] int rf_replica_reader_new(struct rf_replica *replica,
+                                        struct regfast_reader **ret_reader);

@@ -14,8 +14,8 @@
 struct rf_replica;
 
 /* Implements regfast_tracker_new. Threads: any. Errors: -ENOMEM, -EMFILE. */
-RF_NODISCARD int rf_tracker_new(struct rf_replica *replica, const char *id,
-                                struct regfast_tracker **ret_tracker);
+[[nodiscard]] int rf_tracker_new(struct rf_replica *replica, const char *id,
+                                 struct regfast_tracker **ret_tracker);
 
 /* Records what moves when `next` replaces the published view. The caller holds the mutex. */
 void rf_trackers_record(struct rf_replica *replica, const struct rf_view *next);

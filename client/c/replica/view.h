@@ -4,8 +4,6 @@
  */
 #pragma once
 
-#include <stdalign.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -72,7 +70,7 @@ static inline bool rf_view_has_next_weights(const struct rf_view *view)
  * a client that never asks pays nothing.
  * Lifetime: the view's. Threads: any. Errors: -ENOMEM; -ERANGE it is too large.
  */
-RF_NODISCARD int rf_view_next_ring(const struct rf_view *view, const struct rf_ring **ret_ring);
+[[nodiscard]] int rf_view_next_ring(const struct rf_view *view, const struct rf_ring **ret_ring);
 
 /* The initial view, before any update. Returns NULL if out of memory. */
 struct rf_view *rf_view_new_unknown(void);
@@ -92,4 +90,4 @@ struct rf_view_source {
  * On success, takes ownership of source->catalog.
  * Errors: -ENOMEM; nothing has changed.
  */
-RF_NODISCARD int rf_view_new(const struct rf_view_source *source, struct rf_view **ret_view);
+[[nodiscard]] int rf_view_new(const struct rf_view_source *source, struct rf_view **ret_view);

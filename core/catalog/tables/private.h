@@ -106,7 +106,7 @@ struct rf_without *rf_without_new(const struct rf_member_table *table,
 void rf_without_free(struct rf_without *without); /* accepts NULL */
 
 /* Threads: any. Errors: -ENOMEM. */
-RF_NODISCARD int rf_without_compute(struct rf_without *without);
+[[nodiscard]] int rf_without_compute(struct rf_without *without);
 
 /* Adds the computed result to `next`, a block of the group that is not shared yet. */
 void rf_without_store(struct rf_member_table *table, struct rf_without *without,

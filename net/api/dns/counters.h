@@ -15,7 +15,7 @@
     X(dns_io_errors, regfast_io_errors_total, "dns")
 
 struct rf_dns_counters {
-    _Alignas(64) RF_DNS_COUNTERS(RF_COUNTER_FIELD) /* first: read as an array */
+    alignas(64) RF_DNS_COUNTERS(RF_COUNTER_FIELD) /* first: read as an array */
         struct rf_request_counters requests;
 };
 

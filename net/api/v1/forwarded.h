@@ -17,8 +17,8 @@
 bool rf_forwarded_is_spelling(struct rf_slice found, struct rf_slice name);
 
 /* Sets the error for another spelling of `name`, which is a `kind` such as "cookie". */
-RF_NODISCARD int rf_forwarded_refuse_spelling(const char *kind, struct rf_slice name,
-                                              struct rf_error *err);
+[[nodiscard]] int rf_forwarded_refuse_spelling(const char *kind, struct rf_slice name,
+                                               struct rf_error *err);
 
 /*
  * The percent-decoded value of the query parameter `name` in `uri`, with a space for '+'. It is
@@ -26,8 +26,8 @@ RF_NODISCARD int rf_forwarded_refuse_spelling(const char *kind, struct rf_slice 
  * Errors: -EINVAL the parameter is repeated or has another spelling, or its value has a ';' or an
  * invalid escape.
  */
-RF_NODISCARD int rf_forwarded_query(struct rf_slice uri, struct rf_slice name, uint8_t *buffer,
-                                    struct rf_slice *ret_key, struct rf_error *err);
+[[nodiscard]] int rf_forwarded_query(struct rf_slice uri, struct rf_slice name, uint8_t *buffer,
+                                     struct rf_slice *ret_key, struct rf_error *err);
 
 /*
  * The same for a segment of the path, which is not normalized. The first has the `number` 1.
@@ -35,8 +35,8 @@ RF_NODISCARD int rf_forwarded_query(struct rf_slice uri, struct rf_slice name, u
  * earlier one is empty, and a later one is not; this segment or an earlier one has a semicolon or
  * an encoded slash.
  */
-RF_NODISCARD int rf_forwarded_segment(struct rf_slice uri, uint64_t number, uint8_t *buffer,
-                                      struct rf_slice *ret_key, struct rf_error *err);
+[[nodiscard]] int rf_forwarded_segment(struct rf_slice uri, uint64_t number, uint8_t *buffer,
+                                       struct rf_slice *ret_key, struct rf_error *err);
 
 /*
  * Sets `key` to the value of the cookie `name`, without enclosing quotes and not decoded. Zero
@@ -44,5 +44,5 @@ RF_NODISCARD int rf_forwarded_segment(struct rf_slice uri, uint64_t number, uint
  *
  * Errors: -EINVAL the cookie is repeated or has another spelling.
  */
-RF_NODISCARD int rf_forwarded_cookie(struct rf_slice cookies, struct rf_slice name,
-                                     struct rf_slice *key, struct rf_error *err);
+[[nodiscard]] int rf_forwarded_cookie(struct rf_slice cookies, struct rf_slice name,
+                                      struct rf_slice *key, struct rf_error *err);

@@ -8,10 +8,10 @@
 #include "net/protocol/protocol.h"
 
 /* Starts a watch. Errors: those of rf_watch_start. */
-RF_NODISCARD int rf_binary_watch_start(struct rf_peer *peer,
-                                       const struct rf_service_context *context,
-                                       const struct rf_wire_watch_request *request,
-                                       const struct rf_wire_header *header, struct rf_error *err);
+[[nodiscard]] int rf_binary_watch_start(struct rf_peer *peer,
+                                        const struct rf_service_context *context,
+                                        const struct rf_wire_watch_request *request,
+                                        const struct rf_wire_header *header, struct rf_error *err);
 
 /* Implements rf_protocol.notify. A single-page update that several watchers need is encoded once.
  * RF_WIRE_PAGE_SIZE_MAX bytes of output are always enough. */

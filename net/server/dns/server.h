@@ -33,8 +33,8 @@ struct rf_dns_server; /* private to server.c */
  * Ownership: the caller ends *ret_server with rf_dns_server_free.
  * Errors:    -ENOMEM, -EMFILE, -EAGAIN; those of setsockopt for sockets of the wrong type.
  */
-RF_NODISCARD int rf_dns_server_start(const struct rf_dns_server_config *config,
-                                     struct rf_dns_server **ret_server, struct rf_error *err);
+[[nodiscard]] int rf_dns_server_start(const struct rf_dns_server_config *config,
+                                      struct rf_dns_server **ret_server, struct rf_error *err);
 
 /* Applies new tokens to all later queries. Threads: any. */
 void rf_dns_server_reload(struct rf_dns_server *server, struct rf_security *security);

@@ -21,8 +21,8 @@ struct rf_dns_sockets {
  * Errors:    -EINVAL, -EHOSTUNREACH the address; -EADDRINUSE, -EACCES, ...
  * Cost:      may block to resolve a host name, and for a second if the port is in use.
  */
-RF_NODISCARD int rf_dns_sockets_open(const char *addr, struct rf_dns_sockets *ret_sockets,
-                                     struct rf_error *err);
+[[nodiscard]] int rf_dns_sockets_open(const char *addr, struct rf_dns_sockets *ret_sockets,
+                                      struct rf_error *err);
 
 /* Sets the options that the server needs; another process may have opened the sockets. */
-RF_NODISCARD int rf_dns_sockets_prepare(const struct rf_dns_sockets *sockets);
+[[nodiscard]] int rf_dns_sockets_prepare(const struct rf_dns_sockets *sockets);

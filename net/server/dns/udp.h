@@ -22,7 +22,7 @@ struct rf_dns_datagram {
     } peer;
     socklen_t peer_size;
     size_t control_size;
-    _Alignas(struct cmsghdr) uint8_t control[CMSG_SPACE(sizeof(struct in6_pktinfo))];
+    alignas(struct cmsghdr) uint8_t control[CMSG_SPACE(sizeof(struct in6_pktinfo))];
     uint64_t wait_end_ns;
     size_t query_size;
     uint8_t query[RF_DNS_QUERY_SIZE_MAX];

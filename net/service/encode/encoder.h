@@ -27,9 +27,9 @@ enum {
  * bytes, not counting those of a few KiB. Essential formats may take 8 MiB more.
  * Errors: -ENOMEM, -EAGAIN.
  */
-RF_NODISCARD int rf_encoder_start(struct rf_publisher *publisher, uint64_t instance,
-                                  uint64_t size_max, struct rf_encoder **ret_encoder,
-                                  struct rf_error *err);
+[[nodiscard]] int rf_encoder_start(struct rf_publisher *publisher, uint64_t instance,
+                                   uint64_t size_max, struct rf_encoder **ret_encoder,
+                                   struct rf_error *err);
 
 /* Waits for the current encoding. All clients must have been removed. NULL is allowed. */
 void rf_encoder_free(struct rf_encoder *encoder);

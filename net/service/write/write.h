@@ -75,13 +75,13 @@ struct rf_member *rf_lease_draft_init(struct rf_lease_draft *draft, enum rf_leas
 
 /* Copies `value` into the draft, and points *ret_text to it. Errors: -EINVAL it is too long or
  * contains a NUL. */
-RF_NODISCARD int rf_lease_draft_copy(struct rf_lease_draft *draft, const char *name,
-                                     struct rf_slice value, const char **ret_text,
-                                     struct rf_error *err);
+[[nodiscard]] int rf_lease_draft_copy(struct rf_lease_draft *draft, const char *name,
+                                      struct rf_slice value, const char **ret_text,
+                                      struct rf_error *err);
 
 /* Sets a string or an enumeration of rf_lease_fields. Errors: -EINVAL. */
-RF_NODISCARD int rf_lease_draft_set(struct rf_lease_draft *draft, const struct rf_field *field,
-                                    struct rf_slice value, struct rf_error *err);
+[[nodiscard]] int rf_lease_draft_set(struct rf_lease_draft *draft, const struct rf_field *field,
+                                     struct rf_slice value, struct rf_error *err);
 
 /* Answers an unchanged renewal of a lease that the connection holds, if the lease table has
  * delegated it (core/value/renewals.h). False: nothing has happened, so start a write. */
@@ -95,11 +95,11 @@ bool rf_service_renew_lease(const struct rf_service_context *context,
  * Errors:    those of rf_authorize; -EINVAL; -ENOMEM memory is exhausted, or too many writes
  *            are pending; RF_ELIMIT the connection holds too many leases.
  */
-RF_NODISCARD int rf_service_start_lease(const struct rf_service_context *context,
-                                        const struct rf_write_caller *caller,
-                                        const struct rf_lease_request *request,
-                                        struct rf_pending_write **ret_pending,
-                                        struct rf_error *err);
+[[nodiscard]] int rf_service_start_lease(const struct rf_service_context *context,
+                                         const struct rf_write_caller *caller,
+                                         const struct rf_lease_request *request,
+                                         struct rf_pending_write **ret_pending,
+                                         struct rf_error *err);
 
 /* Polls a lease write. When it ends, this also updates the leases that the connection holds. */
 struct rf_write_step rf_service_step_lease(const struct rf_service_context *context,
@@ -107,10 +107,10 @@ struct rf_write_step rf_service_step_lease(const struct rf_service_context *cont
 
 /* Whether a write that has started is still allowed. If not, end it. Errors: those of
  * rf_authorize. */
-RF_NODISCARD int rf_service_reauthorize_lease(const struct rf_service_context *context,
-                                              const struct rf_token *token,
-                                              const struct rf_pending_write *pending,
-                                              struct rf_error *err);
+[[nodiscard]] int rf_service_reauthorize_lease(const struct rf_service_context *context,
+                                               const struct rf_token *token,
+                                               const struct rf_pending_write *pending,
+                                               struct rf_error *err);
 
 /* Whether `token` still allows all leases that the connection holds. */
 bool rf_service_may_hold_leases(const struct rf_service_context *context,
@@ -119,11 +119,11 @@ bool rf_service_may_hold_leases(const struct rf_service_context *context,
 
 /* Starts an admin request, on behalf of the context's principal. After a success the result
  * is in `pending->response`. */
-RF_NODISCARD int rf_service_start_admin(const struct rf_service_context *context,
-                                        const struct rf_write_caller *caller,
-                                        const struct rf_admin_request *request,
-                                        struct rf_pending_write **ret_pending,
-                                        struct rf_error *err);
+[[nodiscard]] int rf_service_start_admin(const struct rf_service_context *context,
+                                         const struct rf_write_caller *caller,
+                                         const struct rf_admin_request *request,
+                                         struct rf_pending_write **ret_pending,
+                                         struct rf_error *err);
 struct rf_write_step rf_service_step_admin(const struct rf_service_context *context,
                                            struct rf_pending_write *pending);
 

@@ -70,8 +70,8 @@ typedef void rf_etcd_callback(void *context, const void *response, const struct 
 
 /* Loads libcurl, and does not connect yet. `options` must outlive the client. Their files can be
  * replaced at run time. Errors: those of rf_curl_load. */
-RF_NODISCARD int rf_etcd_client_new(const struct rf_etcd_options *options, struct rf_log log,
-                                    struct rf_etcd_client **ret_client, struct rf_error *err);
+[[nodiscard]] int rf_etcd_client_new(const struct rf_etcd_options *options, struct rf_log log,
+                                     struct rf_etcd_client **ret_client, struct rf_error *err);
 
 /* Cancels all calls. Accepts NULL. */
 void rf_etcd_client_free(struct rf_etcd_client *client);

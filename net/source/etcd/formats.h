@@ -16,15 +16,15 @@ struct rf_etcd_import {
 };
 
 /* Parses FORMAT:PREFIX. Errors: -EINVAL. */
-RF_NODISCARD int rf_etcd_import_parse(const char *text, struct rf_etcd_import *ret_import,
-                                      struct rf_error *err);
+[[nodiscard]] int rf_etcd_import_parse(const char *text, struct rf_etcd_import *ret_import,
+                                       struct rf_error *err);
 
 /* As rf_etcd_key_parse. The `id` is the whole key after the prefix. Errors: -EINVAL. */
-RF_NODISCARD int rf_etcd_import_parse_key(const struct rf_etcd_import *import, struct rf_slice key,
-                                          struct rf_etcd_name *ret_name, struct rf_error *err);
+[[nodiscard]] int rf_etcd_import_parse_key(const struct rf_etcd_import *import, struct rf_slice key,
+                                           struct rf_etcd_name *ret_name, struct rf_error *err);
 
 /* As rf_etcd_value_parse. It also sets the member's id, if that is its address. `id` is from
  * rf_etcd_import_parse_key. */
-RF_NODISCARD int rf_etcd_import_parse_value(const struct rf_etcd_import *import, const char *id,
-                                            struct rf_slice text, union rf_etcd_value **ret_value,
-                                            size_t *ret_size, struct rf_error *err);
+[[nodiscard]] int rf_etcd_import_parse_value(const struct rf_etcd_import *import, const char *id,
+                                             struct rf_slice text, union rf_etcd_value **ret_value,
+                                             size_t *ret_size, struct rf_error *err);

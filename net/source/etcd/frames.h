@@ -17,9 +17,9 @@ struct rf_etcd_frames {
 
 /* rf_etcd_frames_add_bytes appends bytes of a gRPC stream, which need not be whole messages.
  * rf_etcd_frames_add_message encodes and appends one message. Errors: -ENOMEM. */
-RF_NODISCARD int rf_etcd_frames_add_bytes(struct rf_etcd_frames *frames, struct rf_slice bytes);
-RF_NODISCARD int rf_etcd_frames_add_message(struct rf_etcd_frames *frames,
-                                            const ProtobufCMessage *message);
+[[nodiscard]] int rf_etcd_frames_add_bytes(struct rf_etcd_frames *frames, struct rf_slice bytes);
+[[nodiscard]] int rf_etcd_frames_add_message(struct rf_etcd_frames *frames,
+                                             const ProtobufCMessage *message);
 
 /*
  * Removes and decodes the first message.
@@ -27,9 +27,9 @@ RF_NODISCARD int rf_etcd_frames_add_message(struct rf_etcd_frames *frames,
  * Errors: RF_EMORE if the message is incomplete; RF_ELIMIT if it exceeds `size_max`; RF_EMALFORMED
  * if it is compressed or cannot be decoded.
  */
-RF_NODISCARD int rf_etcd_frames_next(struct rf_etcd_frames *frames,
-                                     const ProtobufCMessageDescriptor *type, size_t size_max,
-                                     ProtobufCMessage **ret_message);
+[[nodiscard]] int rf_etcd_frames_next(struct rf_etcd_frames *frames,
+                                      const ProtobufCMessageDescriptor *type, size_t size_max,
+                                      ProtobufCMessage **ret_message);
 
 /* Frees the buffer. The queue is then empty, and can be used again. */
 void rf_etcd_frames_free(struct rf_etcd_frames *frames);

@@ -67,14 +67,14 @@ void rf_etcd_hold_reset(struct rf_etcd_hold *hold, const struct rf_etcd_keys *ke
 /* For a registry that has not published the group since its start. Keeps the members of `saved`
  * that `keys` lack, and expects as many leases as `seal` has counted. Either may be NULL. Call
  * rf_etcd_hold_update next. Returns false if out of memory. */
-RF_NODISCARD bool rf_etcd_hold_restore(struct rf_etcd_hold *hold, const struct rf_etcd_keys *keys,
-                                       const struct rf_group_state *saved,
-                                       const struct rf_etcd_seal *seal, uint64_t now_ns);
+[[nodiscard]] bool rf_etcd_hold_restore(struct rf_etcd_hold *hold, const struct rf_etcd_keys *keys,
+                                        const struct rf_group_state *saved,
+                                        const struct rf_etcd_seal *seal, uint64_t now_ns);
 
 /* Keeps the members that have expired since the last call, and drops those that are back or have a
  * tombstone. Returns false if out of memory; call it again later. Cost: O(changed keys). */
-RF_NODISCARD bool rf_etcd_hold_update(struct rf_etcd_hold *hold, const struct rf_etcd_keys *keys,
-                                      uint64_t now_ns);
+[[nodiscard]] bool rf_etcd_hold_update(struct rf_etcd_hold *hold, const struct rf_etcd_keys *keys,
+                                       uint64_t now_ns);
 
 /* Reports whether the group is silent now. An expiry holds its group until this call. */
 void rf_etcd_hold_judge(struct rf_etcd_hold *hold, enum rf_etcd_silence silence, uint64_t now_ns);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/source/etcd/layout.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>

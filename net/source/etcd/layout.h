@@ -178,8 +178,8 @@ struct rf_slice rf_etcd_key_format(const char *prefix, enum rf_etcd_kind kind, c
 
 /* Splits a key into its kind, group and id. Errors: -ENOENT if the key is not under `prefix`, or
  * its kind is unknown; -EINVAL if the group or id is invalid. */
-RF_NODISCARD int rf_etcd_key_parse(const char *prefix, struct rf_slice key,
-                                   struct rf_etcd_name *ret_name, struct rf_error *err);
+[[nodiscard]] int rf_etcd_key_parse(const char *prefix, struct rf_slice key,
+                                    struct rf_etcd_name *ret_name, struct rf_error *err);
 
 /* Encodes a value as JSON. Equal values give equal texts. The caller frees the text. Returns NULL
  * if out of memory. */
@@ -190,17 +190,17 @@ char *rf_etcd_value_format(enum rf_etcd_kind kind, const union rf_etcd_value *va
  * Ownership: the caller frees *ret_value. It is a single allocation of *ret_size bytes, which
  * includes the strings. Errors: -EINVAL, -ENOMEM.
  */
-RF_NODISCARD int rf_etcd_value_parse(enum rf_etcd_kind kind, struct rf_slice text,
-                                     union rf_etcd_value **ret_value, size_t *ret_size,
-                                     struct rf_error *err);
+[[nodiscard]] int rf_etcd_value_parse(enum rf_etcd_kind kind, struct rf_slice text,
+                                      union rf_etcd_value **ret_value, size_t *ret_size,
+                                      struct rf_error *err);
 
 /* The same for a member whose value has this "Addr" and this "Metadata", which may be NULL. */
-RF_NODISCARD int rf_etcd_member_new(struct rf_slice addr, json_t *metadata,
-                                    union rf_etcd_value **ret_value, size_t *ret_size);
+[[nodiscard]] int rf_etcd_member_new(struct rf_slice addr, json_t *metadata,
+                                     union rf_etcd_value **ret_value, size_t *ret_size);
 
 /* Parses a JSON object. The caller releases *ret_root, also after an error. Errors: -EINVAL;
  * -ENOMEM, after which the key must not be skipped, because other registries list its member. */
-RF_NODISCARD int rf_etcd_json_load(struct rf_slice text, json_t **ret_root, struct rf_error *err);
+[[nodiscard]] int rf_etcd_json_load(struct rf_slice text, json_t **ret_root, struct rf_error *err);
 
 /* Looks up a field as Go's JSON decoder does: case is ignored, and the last match wins. */
 json_t *rf_etcd_json_get(json_t *object, const char *name);

@@ -38,11 +38,11 @@ struct rf_etcd_options {
 };
 
 /* Validates the options, and fills in `is_store`, `endpoints` and `imports`. Errors: -EINVAL. */
-RF_NODISCARD int rf_etcd_options_parse(struct rf_etcd_options *options, struct rf_error *err);
+[[nodiscard]] int rf_etcd_options_parse(struct rf_etcd_options *options, struct rf_error *err);
 
 /* Checks that each file named in the options is readable. Errors: those of rf_text_file_read. */
-RF_NODISCARD int rf_etcd_options_check_files(const struct rf_etcd_options *options,
-                                             struct rf_error *err);
+[[nodiscard]] int rf_etcd_options_check_files(const struct rf_etcd_options *options,
+                                              struct rf_error *err);
 
 /* Returns the import with the longest prefix of `key`. NULL: the key belongs to the store under
  * -etcd-prefix, or is under no prefix. */

@@ -63,7 +63,7 @@ void rf_etcd_seals_free(struct rf_etcd_seals *seals);
  * key of it. Call this function once for each such group, before the first
  * rf_etcd_seals_begin_list.
  * Errors: -ENOMEM. */
-RF_NODISCARD int rf_etcd_seals_add_saved(struct rf_etcd_seals *seals, const char *group);
+[[nodiscard]] int rf_etcd_seals_add_saved(struct rf_etcd_seals *seals, const char *group);
 
 /* Forgets the known revisions, because etcd reuses revision numbers after a restore from a backup.
  * Call this function each time all keys have been read from etcd, before passing the groups to
@@ -71,8 +71,8 @@ RF_NODISCARD int rf_etcd_seals_add_saved(struct rf_etcd_seals *seals, const char
 void rf_etcd_seals_begin_list(struct rf_etcd_seals *seals);
 
 /* Records a group's keys as of `revision`. Errors: -ENOMEM, in which case nothing is recorded. */
-RF_NODISCARD int rf_etcd_seals_update(struct rf_etcd_seals *seals,
-                                      const struct rf_etcd_group *group, int64_t revision);
+[[nodiscard]] int rf_etcd_seals_update(struct rf_etcd_seals *seals,
+                                       const struct rf_etcd_group *group, int64_t revision);
 
 /* Notes that this registry could not renew leases until now. If an older lease expires, or has
  * expired, its group is held (hold.h) until the member is back, or for its TTL from now. */

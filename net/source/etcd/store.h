@@ -157,17 +157,17 @@ void rf_etcd_store_begin_list(struct rf_etcd_store *store);
 
 /* Call rf_etcd_store_apply for each key-value pair of a list or of one revision. Then call
  * rf_etcd_store_commit once. Errors: -ENOMEM, RF_ELIMIT. After an error, start a new list. */
-RF_NODISCARD int rf_etcd_store_apply(struct rf_etcd_store *store, const Etcd__KeyValue *pair,
-                                     bool is_deleted, struct rf_error *err);
-RF_NODISCARD int rf_etcd_store_commit(struct rf_etcd_store *store, int64_t revision,
-                                      struct rf_error *err);
+[[nodiscard]] int rf_etcd_store_apply(struct rf_etcd_store *store, const Etcd__KeyValue *pair,
+                                      bool is_deleted, struct rf_error *err);
+[[nodiscard]] int rf_etcd_store_commit(struct rf_etcd_store *store, int64_t revision,
+                                       struct rf_error *err);
 
 /* Applies and commits the events of a watch response. Events up to `list_revision` are skipped,
  * because the store had them before the watch started.
  * Errors: -ENOMEM, RF_ELIMIT; RF_EMALFORMED if the events are incomplete or out of order. */
-RF_NODISCARD int rf_etcd_store_apply_events(struct rf_etcd_store *store, int64_t list_revision,
-                                            const Etcd__WatchResponse *response,
-                                            struct rf_error *err);
+[[nodiscard]] int rf_etcd_store_apply_events(struct rf_etcd_store *store, int64_t list_revision,
+                                             const Etcd__WatchResponse *response,
+                                             struct rf_error *err);
 
 /* The results of the next three functions are valid until the store changes. */
 

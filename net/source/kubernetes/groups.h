@@ -34,9 +34,9 @@ void rf_kubernetes_groups_fini(struct rf_kubernetes_groups *groups);
  * Adds or replaces a slice, and takes ownership of it. A malformed one leaves its previous version
  * in place. Errors: -ENOMEM, with the same effect.
  */
-RF_NODISCARD int rf_kubernetes_groups_put(struct rf_kubernetes_groups *groups,
-                                          struct rf_endpoint_slice *slice, uint64_t now_ns,
-                                          struct rf_error *err);
+[[nodiscard]] int rf_kubernetes_groups_put(struct rf_kubernetes_groups *groups,
+                                           struct rf_endpoint_slice *slice, uint64_t now_ns,
+                                           struct rf_error *err);
 
 void rf_kubernetes_groups_remove(struct rf_kubernetes_groups *groups,
                                  const struct rf_endpoint_slice *deleted, uint64_t now_ns);
@@ -59,5 +59,5 @@ uint64_t rf_kubernetes_groups_expire(struct rf_kubernetes_groups *groups, uint64
  * group, plus O(1) for each endpoint of a changed slice. If a group gains its first or loses its
  * last ready pod, all its members change.
  */
-RF_NODISCARD int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups, uint64_t now_ns,
-                                            struct rf_error *err);
+[[nodiscard]] int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups, uint64_t now_ns,
+                                             struct rf_error *err);

@@ -4,7 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "core/base/error.h"
@@ -33,17 +32,17 @@ struct rf_kubernetes_options {
 };
 
 /* Validates the options. Reads the environment, but no file. Errors: -EINVAL, RF_ELIMIT. */
-RF_NODISCARD int rf_kubernetes_options_apply(struct rf_kubernetes_options *options,
-                                             struct rf_error *err);
+[[nodiscard]] int rf_kubernetes_options_apply(struct rf_kubernetes_options *options,
+                                              struct rf_error *err);
 
 /* Checks that the files are usable, and loads libcurl, unless the source is off. Errors: -errno. */
-RF_NODISCARD int rf_kubernetes_options_check(const struct rf_kubernetes_options *options,
-                                             struct rf_error *err);
+[[nodiscard]] int rf_kubernetes_options_check(const struct rf_kubernetes_options *options,
+                                              struct rf_error *err);
 
 /*
  * Reads the token, without trailing white space. A NUL follows it. It is absent without a file.
  * Ownership: the caller passes *ret_token to rf_text_file_free.
  * Errors:    -EINVAL it is not one word; those of rf_text_file_read.
  */
-RF_NODISCARD int rf_kubernetes_read_token(const struct rf_kubernetes_options *options,
-                                          struct rf_slice *ret_token, struct rf_error *err);
+[[nodiscard]] int rf_kubernetes_read_token(const struct rf_kubernetes_options *options,
+                                           struct rf_slice *ret_token, struct rf_error *err);

@@ -44,8 +44,8 @@ struct rf_kubernetes_context {
 };
 
 /* Adds to context->size. Errors: RF_ELIMIT, and nothing is added. */
-RF_NODISCARD int rf_kubernetes_charge(struct rf_kubernetes_context *context, size_t size,
-                                      struct rf_error *err);
+[[nodiscard]] int rf_kubernetes_charge(struct rf_kubernetes_context *context, size_t size,
+                                       struct rf_error *err);
 
 struct rf_endpoint {
     const char *id;
@@ -106,11 +106,11 @@ struct rf_endpoint_slice {
  * Ownership: the caller frees *ret_slice with rf_endpoint_slice_free.
  * Errors:    -ENOMEM; RF_ELIMIT.
  */
-RF_NODISCARD int rf_endpoint_slice_new(struct rf_kubernetes_context *context,
-                                       enum rf_kubernetes_kind kind, const json_t *object,
-                                       const struct rf_endpoint_slice *service,
-                                       const char *namespace, struct rf_endpoint_slice **ret_slice,
-                                       struct rf_error *err);
+[[nodiscard]] int rf_endpoint_slice_new(struct rf_kubernetes_context *context,
+                                        enum rf_kubernetes_kind kind, const json_t *object,
+                                        const struct rf_endpoint_slice *service,
+                                        const char *namespace, struct rf_endpoint_slice **ret_slice,
+                                        struct rf_error *err);
 
 /* Accepts NULL. */
 void rf_endpoint_slice_free(struct rf_kubernetes_context *context, struct rf_endpoint_slice *slice);

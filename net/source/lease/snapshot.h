@@ -53,9 +53,10 @@ struct rf_ring_snapshot {
  * Ownership: `shared` and `dir_fd` are borrowed. Call rf_ring_snapshot_close even on failure.
  * Errors:    those of rf_log_file_open.
  */
-RF_NODISCARD int rf_ring_snapshot_open(struct rf_ring_snapshot *snapshot,
-                                       struct rf_lease_shared *shared, int dir_fd,
-                                       const struct rf_leases_config *config, struct rf_error *err);
+[[nodiscard]] int rf_ring_snapshot_open(struct rf_ring_snapshot *snapshot,
+                                        struct rf_lease_shared *shared, int dir_fd,
+                                        const struct rf_leases_config *config,
+                                        struct rf_error *err);
 
 /* Queues the changes of a catalog that has just been published. Does not wait for the disk. If the
  * queue overflows or memory runs out, the next write replaces the file instead. */

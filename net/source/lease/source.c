@@ -8,7 +8,6 @@
 #include "net/source/lease/source.h"
 
 #include <errno.h>
-#include <stdalign.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -42,8 +42,8 @@ struct rf_lease_source;
  * Errors: -ENOMEM, -EMFILE, -EAGAIN; -ELIBACC if leases are allowed and libcurl cannot be loaded;
  * -EINVAL if `cluster_size` exceeds RF_LEASES_SIZE_MAX.
  */
-RF_NODISCARD int rf_lease_source_new(const struct rf_lease_source_config *config,
-                                     struct rf_lease_source **ret_source, struct rf_error *err);
+[[nodiscard]] int rf_lease_source_new(const struct rf_lease_source_config *config,
+                                      struct rf_lease_source **ret_source, struct rf_error *err);
 
 /* Both results are valid as long as `source`. In the array of rf_reconciler_thread_start, the
  * interface must come after the gossip source. */
@@ -60,8 +60,8 @@ void rf_lease_source_accept(void *source, int fd);
  * Starts the threads for peers, checks and hosts. `gossip` is borrowed until rf_lease_source_stop.
  * Errors: -EAGAIN.
  */
-RF_NODISCARD int rf_lease_source_start(struct rf_lease_source *source,
-                                       struct rf_gossip_source *gossip, struct rf_error *err);
+[[nodiscard]] int rf_lease_source_start(struct rf_lease_source *source,
+                                        struct rf_gossip_source *gossip, struct rf_error *err);
 
 /* Returns true once startup can stop waiting for this source. Normally that is when the published
  * catalog is current. With a cluster size of 1, it can be earlier, while the catalog is still

@@ -8,7 +8,7 @@
 #include "core/base/error.h"
 
 /* Prints a message, and ends the program with the status 1. */
-_Noreturn void fail(const char *format, ...) RF_PRINTF(1, 2);
+[[noreturn]] void fail(const char *format, ...) RF_PRINTF(1, 2);
 
 /* The functions that read end the program if the line does not have such a value. */
 struct reader {

@@ -8,7 +8,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +23,7 @@
 
 /* Defines `next`, the function that this library hides. */
 #define FIND_NEXT(name)                            \
-    static __typeof__(name) *next;                 \
+    static typeof(name) *next;                     \
     if (next == nullptr) {                         \
         *(void **)&next = dlsym(RTLD_NEXT, #name); \
     }

@@ -11,7 +11,7 @@ enum { FEATURE_NO_IOWAIT = 1 << 17 };
 __attribute__((visibility("default"))) int
 io_uring_queue_init_params(unsigned entries, struct io_uring *ring, struct io_uring_params *p)
 {
-    __typeof__(io_uring_queue_init_params) *next;
+    typeof(io_uring_queue_init_params) *next;
     *(void **)&next = dlsym(RTLD_NEXT, "io_uring_queue_init_params");
     const int code = next(entries, ring, p);
     if (code == 0) {

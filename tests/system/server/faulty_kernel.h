@@ -14,7 +14,6 @@
 #include <errno.h>
 #include <liburing.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -50,8 +49,8 @@ static struct {
 } faults;
 
 /* Only workers' calls fail: threads that wait for events. */
-static _Thread_local bool fault_is_worker;
-static _Thread_local uint64_t fault_random;
+static thread_local bool fault_is_worker;
+static thread_local uint64_t fault_random;
 
 static void faults_choose(enum fault_operation operation, int error, unsigned per_mille)
 {

@@ -63,8 +63,8 @@ struct cli_cluster {
 const char *rf_cli_trusted_host(const struct cli_cluster *cluster, const char *addr);
 
 /* Prepares HTTP requests to the registry at `addr`. Errors: -EINVAL. */
-RF_NODISCARD int rf_cli_cluster_api(const struct cli_cluster *cluster, const char *addr,
-                                    struct cli_api *ret_api, struct rf_error *err);
+[[nodiscard]] int rf_cli_cluster_api(const struct cli_cluster *cluster, const char *addr,
+                                     struct cli_api *ret_api, struct rf_error *err);
 
 /*
  * Replaces the registries by those that any entry of -registries lists, because each side of a

@@ -24,8 +24,8 @@ struct cli_api {
  * object that the caller releases.
  * Errors: those that rf_cli_fail maps to exit codes, with the registry's message.
  */
-RF_NODISCARD int rf_cli_api_call(const struct cli_api *api, const char *method, const char *path,
-                                 const json_t *body, json_t **ret_result, struct rf_error *err);
+[[nodiscard]] int rf_cli_api_call(const struct cli_api *api, const char *method, const char *path,
+                                  const json_t *body, json_t **ret_result, struct rf_error *err);
 
 /*
  * Calls `attempt` for the admin socket if `may_use_admin` and there is one. Otherwise calls it for
@@ -33,17 +33,17 @@ RF_NODISCARD int rf_cli_api_call(const struct cli_api *api, const char *method, 
  * Returns the last result of `attempt`; an earlier refusal replaces "unavailable".
  */
 typedef int cli_attempt(const struct cli_api *api, void *context, struct rf_error *err);
-RF_NODISCARD int rf_cli_api_try(const struct cli_options *options, bool may_use_admin,
-                                cli_attempt *attempt, void *context, struct rf_error *err);
+[[nodiscard]] int rf_cli_api_try(const struct cli_options *options, bool may_use_admin,
+                                 cli_attempt *attempt, void *context, struct rf_error *err);
 
 /*
  * Sends a request to the admin socket, or to the registries until one confirms it. *ret_result is
  * the last successful response or NULL, and the caller releases it. With a result and an error, the
  * write is stored but unconfirmed. Returns as rf_cli_api_call.
  */
-RF_NODISCARD int rf_cli_api_send(const struct cli_options *options, const char *method,
-                                 const char *path, const json_t *body, json_t **ret_result,
-                                 struct rf_error *err);
+[[nodiscard]] int rf_cli_api_send(const struct cli_options *options, const char *method,
+                                  const char *path, const json_t *body, json_t **ret_result,
+                                  struct rf_error *err);
 
 /* Percent-encodes a group or id. Returns an exit code, after printing an error about `what`. */
 int rf_cli_escape(const char *what, const char *name, char ret_text[CLI_ESCAPED_SIZE]);

@@ -25,8 +25,8 @@ struct cli_servers {
  * Ownership: call rf_cli_servers_fini, also after a failure.
  * Errors: -EINVAL, naming the first mistake; those of rf_ring_build.
  */
-RF_NODISCARD int rf_cli_servers_init(struct cli_servers *servers, struct rf_placement_spec spec,
-                                     const char *list, struct rf_error *err);
+[[nodiscard]] int rf_cli_servers_init(struct cli_servers *servers, struct rf_placement_spec spec,
+                                      const char *list, struct rf_error *err);
 void rf_cli_servers_fini(struct cli_servers *servers);
 
 /*
@@ -41,8 +41,8 @@ void rf_cli_servers_fini(struct cli_servers *servers);
  *
  * Errors: those of rf_ring_build.
  */
-RF_NODISCARD int rf_cli_servers_vary_ports(struct cli_servers *servers, unsigned kinds,
-                                           struct rf_error *err);
+[[nodiscard]] int rf_cli_servers_vary_ports(struct cli_servers *servers, unsigned kinds,
+                                            struct rf_error *err);
 
 /* The kinds of rf_cli_servers_vary_ports that the list has. */
 unsigned rf_cli_servers_port_kinds(const struct cli_servers *servers);

@@ -7,7 +7,6 @@
 #pragma once
 
 #include <openssl/x509v3.h>
-#include <stdbool.h>
 
 #include "core/base/error.h"
 
@@ -27,19 +26,19 @@ void rf_credential_fini(struct rf_credential *credential);
  * Ownership: the caller frees *ret_names with GENERAL_NAMES_free, also after an error.
  * Errors:    -EINVAL; -ENOMEM.
  */
-RF_NODISCARD int rf_certificate_names(const char *hosts, GENERAL_NAMES **ret_names,
-                                      struct rf_error *err);
+[[nodiscard]] int rf_certificate_names(const char *hosts, GENERAL_NAMES **ret_names,
+                                       struct rf_error *err);
 
 bool rf_certificate_names_have(const GENERAL_NAMES *names, GENERAL_NAME *name);
 
 /* Creates a key and a self-signed CA certificate in an empty `ca`. Errors: -EIO. */
-RF_NODISCARD int rf_certificate_create_ca(struct rf_credential *ca, struct rf_error *err);
+[[nodiscard]] int rf_certificate_create_ca(struct rf_credential *ca, struct rf_error *err);
 
 /*
  * Replaces the certificate of `server`, and creates its key if it has none. The certificate is
  * valid for `days`, but not for longer than the CA's.
  * Errors: -EINVAL the CA has expired, or its key and certificate do not match; -EIO.
  */
-RF_NODISCARD int rf_certificate_issue(const struct rf_credential *ca, GENERAL_NAMES *names,
-                                      unsigned days, struct rf_credential *server,
-                                      struct rf_error *err);
+[[nodiscard]] int rf_certificate_issue(const struct rf_credential *ca, GENERAL_NAMES *names,
+                                       unsigned days, struct rf_credential *server,
+                                       struct rf_error *err);

@@ -27,20 +27,20 @@ const char *rf_directory_path(const char *dir, const char *name, char ret_path[P
 #define RF_DIRECTORY_PATH(dir, name) rf_directory_path((dir), (name), (char[PATH_MAX]){""})
 
 /* Waits for other commands in this directory, and excludes them until the process ends. */
-RF_NODISCARD int rf_directory_lock(const char *dir, struct rf_error *err);
+[[nodiscard]] int rf_directory_lock(const char *dir, struct rf_error *err);
 
 /* The caller passes *ret_contents to rf_text_file_free. */
-RF_NODISCARD int rf_directory_read(const char *dir, const char *name, struct rf_slice *ret_contents,
-                                   struct rf_error *err);
+[[nodiscard]] int rf_directory_read(const char *dir, const char *name,
+                                    struct rf_slice *ret_contents, struct rf_error *err);
 
 /* Creates a file with this mode, or replaces it if `mode` is RF_MODE_REPLACE. */
-RF_NODISCARD int rf_directory_write(const char *dir, const char *name, mode_t mode,
-                                    struct rf_slice contents, struct rf_error *err);
+[[nodiscard]] int rf_directory_write(const char *dir, const char *name, mode_t mode,
+                                     struct rf_slice contents, struct rf_error *err);
 
 /* The same in PEM. rf_directory_write_pem takes a key or a certificate; the other is NULL. */
-RF_NODISCARD int rf_directory_read_pem(const char *dir, const char *key_name,
-                                       const char *certificate_name,
-                                       struct rf_credential *ret_credential, struct rf_error *err);
-RF_NODISCARD int rf_directory_write_pem(const char *dir, const char *name, mode_t mode,
-                                        const EVP_PKEY *key, const X509 *certificate,
-                                        struct rf_error *err);
+[[nodiscard]] int rf_directory_read_pem(const char *dir, const char *key_name,
+                                        const char *certificate_name,
+                                        struct rf_credential *ret_credential, struct rf_error *err);
+[[nodiscard]] int rf_directory_write_pem(const char *dir, const char *name, mode_t mode,
+                                         const EVP_PKEY *key, const X509 *certificate,
+                                         struct rf_error *err);

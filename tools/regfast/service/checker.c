@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/regfast/service/checker.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>

@@ -31,8 +31,9 @@ struct cli_checker {
  * name.
  * Errors: -EINVAL; -EHOSTUNREACH, unknown host; -ELIBACC, a URL without libcurl.
  */
-RF_NODISCARD int rf_cli_checker_init(struct cli_checker *checker, const struct cli_options *options,
-                                     const struct rf_host_port *service, struct rf_error *err);
+[[nodiscard]] int rf_cli_checker_init(struct cli_checker *checker,
+                                      const struct cli_options *options,
+                                      const struct rf_host_port *service, struct rf_error *err);
 
 /*
  * Aims a check that has `candidates` at the advertised `addr`. While it fails, it also tries the

@@ -10,10 +10,10 @@
  * Checks that the service's connections can be seen from here. Waits up to 250 ms per address.
  * Errors: -ENOENT, they end elsewhere, as behind NAT; any other, the kernel does not list sockets.
  */
-RF_NODISCARD int rf_cli_connections_check(const struct cli_port *port, struct rf_error *err);
+[[nodiscard]] int rf_cli_connections_check(const struct cli_port *port, struct rf_error *err);
 
 /*
  * Returns 1 if the service has a connection that may still carry a request or a reply, and 0 if
  * not. Errors: any, the kernel does not list sockets.
  */
-RF_NODISCARD int rf_cli_connections_exist(const struct cli_port *port, struct rf_error *err);
+[[nodiscard]] int rf_cli_connections_exist(const struct cli_port *port, struct rf_error *err);

@@ -31,8 +31,8 @@ struct cli_console {
  * first. Without `has_stdout`, `out` also goes to standard error.
  * Errors: -EAGAIN, -ENOMEM, -EMFILE.
  */
-RF_NODISCARD int rf_cli_console_open(struct cli_console *console, sigset_t signals, bool has_stdout,
-                                     struct rf_error *err);
+[[nodiscard]] int rf_cli_console_open(struct cli_console *console, sigset_t signals,
+                                      bool has_stdout, struct rf_error *err);
 
 /* Prints "regfast: COMMAND 'ID': TEXT" to standard error. */
 void rf_cli_log(const struct cli_console *console, const char *format, ...) RF_PRINTF(2, 3);

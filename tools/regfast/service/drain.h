@@ -18,7 +18,7 @@ struct cli_drain {
 };
 
 /* Errors: -EINVAL, -idle is not below -drain. */
-RF_NODISCARD int rf_cli_drain_check_usage(const struct cli_options *options, struct rf_error *err);
+[[nodiscard]] int rf_cli_drain_check_usage(const struct cli_options *options, struct rf_error *err);
 
 /* The member has stopped its check, and has set its weight to 0 or left. Borrows `member` and
  * `port`. */

@@ -34,4 +34,4 @@ struct cli_member {
 };
 
 /* Advances the check and the registration. Errors: those of libregfast; they are final. */
-RF_NODISCARD int rf_cli_member_step(struct cli_member *member, char error[REGFAST_ERROR_SIZE]);
+[[nodiscard]] int rf_cli_member_step(struct cli_member *member, char error[REGFAST_ERROR_SIZE]);

@@ -17,8 +17,8 @@ struct cli_port {
  * its address toward `registries`. One of the other family may follow, and the last two are
  * loopback. Errors: -EHOSTUNREACH, unknown host.
  */
-RF_NODISCARD int rf_cli_port_find(const struct rf_host_port *endpoint, const char *registries,
-                                  struct cli_port *ret_port, struct rf_error *err);
+[[nodiscard]] int rf_cli_port_find(const struct rf_host_port *endpoint, const char *registries,
+                                   struct cli_port *ret_port, struct rf_error *err);
 
 /*
  * Removes the loopback addresses of an empty host, unless the cluster is on loopback: the first of

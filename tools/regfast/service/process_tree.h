@@ -10,7 +10,6 @@
 #pragma once
 
 #include <poll.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "tools/regfast/service/systemd.h"

@@ -20,11 +20,11 @@ struct cli_run_config {
 };
 
 /* Errors: -EINVAL, a usage error; those of rf_cli_checker_init. */
-RF_NODISCARD int rf_cli_run_config_init(struct cli_run_config *config,
-                                        const struct cli_options *options, struct rf_error *err);
+[[nodiscard]] int rf_cli_run_config_init(struct cli_run_config *config,
+                                         const struct cli_options *options, struct rf_error *err);
 
 /*
  * Sets `port`. Call before each start, because the host's address may have changed.
  * Errors: -EHOSTUNREACH, unknown host.
  */
-RF_NODISCARD int rf_cli_run_config_find_port(struct cli_run_config *config, struct rf_error *err);
+[[nodiscard]] int rf_cli_run_config_find_port(struct cli_run_config *config, struct rf_error *err);

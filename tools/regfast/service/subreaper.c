@@ -27,7 +27,7 @@ static void report(int fd, struct cli_report what)
     (void)size; /* fails only if regfast has closed the pipe */
 }
 
-_Noreturn static void fail_to_start(int report_fd)
+[[noreturn]] static void fail_to_start(int report_fd)
 {
     report(report_fd, (struct cli_report){.kind = CLI_REPORT_NOT_STARTED, .value = errno});
     _exit(EXIT_FAILURE);
@@ -41,7 +41,7 @@ static void tie_to_parent(pid_t parent, int signal_number)
     }
 }
 
-_Noreturn static void exec_program(char *const *argv, struct cli_systemd *systemd, int report_fd)
+[[noreturn]] static void exec_program(char *const *argv, struct cli_systemd *systemd, int report_fd)
 {
     if (systemd != nullptr) {
         rf_cli_systemd_pass_on(systemd);
@@ -147,7 +147,7 @@ static void reap(struct subreaper *subreaper)
     }
 }
 
-_Noreturn static void supervise(struct subreaper *subreaper)
+[[noreturn]] static void supervise(struct subreaper *subreaper)
 {
     sigset_t signals;
     (void)sigemptyset(&signals);

@@ -9,7 +9,6 @@
 #pragma once
 
 #include <signal.h>
-#include <stdbool.h>
 
 #include "tools/regfast/service/systemd.h"
 
@@ -28,5 +27,5 @@ struct cli_report {
  * Call right after fork, with all signals blocked. Takes no lock and allocates nothing, because the
  * parent has threads. See rf_cli_process_tree_start for `systemd`.
  */
-_Noreturn void rf_cli_subreaper_run(char *const *argv, struct cli_systemd *systemd, pid_t parent,
-                                    int report_fd);
+[[noreturn]] void rf_cli_subreaper_run(char *const *argv, struct cli_systemd *systemd, pid_t parent,
+                                       int report_fd);

@@ -33,7 +33,7 @@ struct cli_systemd {
  * other children, such as check commands. Call it before any thread starts.
  * Errors: -EBADF LISTEN_FDS names a closed descriptor; those of socket and bind.
  */
-RF_NODISCARD int rf_cli_systemd_init(struct cli_systemd *systemd, struct rf_error *err);
+[[nodiscard]] int rf_cli_systemd_init(struct cli_systemd *systemd, struct rf_error *err);
 
 /* Call it in the program's process, before exec. Takes no lock and allocates nothing. */
 void rf_cli_systemd_pass_on(struct cli_systemd *systemd);

@@ -20,8 +20,8 @@ struct rf_admin; /* private */
  * Ownership: the caller ends *ret_admin with rf_admin_free; it is untouched on failure.
  * Errors:    those of rf_unix_listener_open; -ENOMEM; -EMFILE.
  */
-RF_NODISCARD int rf_admin_new(const char *path, const struct rf_log *log,
-                              struct rf_admin **ret_admin, struct rf_error *err);
+[[nodiscard]] int rf_admin_new(const char *path, const struct rf_log *log,
+                               struct rf_admin **ret_admin, struct rf_error *err);
 
 /* For the server's configuration. Lifetime: that of `admin`. */
 int rf_admin_listener(const struct rf_admin *admin);
@@ -29,8 +29,8 @@ struct rf_write_queue *rf_admin_queue(struct rf_admin *admin);
 
 /* Starts the thread. `gossip` and `leases` must outlive `admin`. Errors: -EAGAIN no more threads.
  */
-RF_NODISCARD int rf_admin_start(struct rf_admin *admin, struct rf_gossip *gossip,
-                                struct rf_lease_source *leases, struct rf_error *err);
+[[nodiscard]] int rf_admin_start(struct rf_admin *admin, struct rf_gossip *gossip,
+                                 struct rf_lease_source *leases, struct rf_error *err);
 
 /* Removes the socket and waits for the request in progress. Call it after the server is freed. NULL
  * is allowed. */

@@ -13,6 +13,6 @@
  * Errors: -EISCONN the member to be removed is alive; those of the gossip operation; -ENOMEM.
  * Cost:   blocks for up to 15 s.
  */
-RF_NODISCARD int rf_admin_execute(struct rf_gossip *gossip, struct rf_lease_source *leases,
-                                  const struct rf_admin_request *request, char **ret_response,
-                                  struct rf_error *err);
+[[nodiscard]] int rf_admin_execute(struct rf_gossip *gossip, struct rf_lease_source *leases,
+                                   const struct rf_admin_request *request, char **ret_response,
+                                   struct rf_error *err);

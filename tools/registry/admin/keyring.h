@@ -17,6 +17,6 @@
  *         keys only from its file; RF_ENOTFOUND no node has a key with this fingerprint; those of
  *         rf_gossip_keys_query.
  */
-RF_NODISCARD int rf_admin_keyring_execute(struct rf_gossip *gossip,
-                                          const struct rf_admin_request *request,
-                                          json_t **ret_result, struct rf_error *err);
+[[nodiscard]] int rf_admin_keyring_execute(struct rf_gossip *gossip,
+                                           const struct rf_admin_request *request,
+                                           json_t **ret_result, struct rf_error *err);

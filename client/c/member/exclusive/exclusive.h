@@ -8,8 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "client/c/member/lease/renewer.h"
 #include "client/c/regfast.h"
 #include "core/base/error.h"
@@ -21,16 +19,16 @@ struct rf_exclusive;
  * Their `handover_watch` must have been validated. Ownership: free *ret_exclusive with
  * rf_exclusive_free. Errors: -EINVAL, -ENOMEM.
  */
-RF_NODISCARD int rf_exclusive_new(const struct regfast_register_options *options,
-                                  struct rf_runner *runner, struct rf_exclusive **ret_exclusive,
-                                  struct rf_error *err);
+[[nodiscard]] int rf_exclusive_new(const struct regfast_register_options *options,
+                                   struct rf_runner *runner, struct rf_exclusive **ret_exclusive,
+                                   struct rf_error *err);
 
 /* Whether either secret is the word for the empty one, so that anybody's messages are accepted. */
 bool rf_exclusive_is_unprotected(const struct regfast_exclusive_options *options);
 
 /* Starts the threads. Errors: -EINVAL `lease` is secured, but a secret is "none"; -EAGAIN. */
-RF_NODISCARD int rf_exclusive_start(struct rf_exclusive *exclusive, struct rf_lease_renewer *lease,
-                                    struct rf_error *err);
+[[nodiscard]] int rf_exclusive_start(struct rf_exclusive *exclusive, struct rf_lease_renewer *lease,
+                                     struct rf_error *err);
 
 struct regfast_watch *rf_exclusive_watch(const struct rf_exclusive *exclusive);
 
@@ -55,8 +53,8 @@ bool rf_exclusive_is_moving(struct rf_exclusive *exclusive);
 bool rf_exclusive_stop(struct rf_exclusive *exclusive);
 
 /* Call it after rf_exclusive_stop. Errors: REGFAST_ESTATELOST. */
-RF_NODISCARD int rf_exclusive_check_loss(const struct rf_exclusive *exclusive,
-                                         struct rf_error *err);
+[[nodiscard]] int rf_exclusive_check_loss(const struct rf_exclusive *exclusive,
+                                          struct rf_error *err);
 
 /* Stops, and waits for the callback `send`. */
 void rf_exclusive_free(struct rf_exclusive *exclusive);

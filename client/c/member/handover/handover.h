@@ -11,8 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "client/c/member/lifecycle/runner.h"
 #include "client/c/regfast.h"
 #include "core/base/error.h"
@@ -27,18 +25,18 @@ int rf_handover_watch_refusal(struct regfast_watch *watch, struct rf_error *err)
  * Ownership: free *ret_handover with rf_handover_free. It is NULL if handover is off.
  * Errors: -EINVAL, -ENOMEM.
  */
-RF_NODISCARD int rf_handover_new(const struct regfast_register_options *options,
-                                 struct rf_runner *runner, struct rf_handover **ret_handover,
-                                 struct rf_error *err);
+[[nodiscard]] int rf_handover_new(const struct regfast_register_options *options,
+                                  struct rf_runner *runner, struct rf_handover **ret_handover,
+                                  struct rf_error *err);
 
 /* Starts the thread. Errors: -EAGAIN. */
-RF_NODISCARD int rf_handover_start(struct rf_handover *handover, struct rf_error *err);
+[[nodiscard]] int rf_handover_start(struct rf_handover *handover, struct rf_error *err);
 
 /*
  * Returns 0 once the join has announced or taken the weight.
  * Errors: -ETIMEDOUT not yet; a refusal of the watch.
  */
-RF_NODISCARD int rf_handover_status(struct rf_handover *handover, struct rf_error *err);
+[[nodiscard]] int rf_handover_status(struct rf_handover *handover, struct rf_error *err);
 
 /* The functions below accept NULL. */
 

@@ -35,6 +35,6 @@ struct rf_handover_plan {
  * new ones get `deadline_ns`.
  * Errors: -ENOMEM; -ERANGE the next ring is too large.
  */
-RF_NODISCARD int rf_handover_plan_make(const struct rf_view *view, const char *id,
-                                       const struct rf_handover_plan *before, uint64_t deadline_ns,
-                                       struct rf_handover_plan *ret_plan);
+[[nodiscard]] int rf_handover_plan_make(const struct rf_view *view, const char *id,
+                                        const struct rf_handover_plan *before, uint64_t deadline_ns,
+                                        struct rf_handover_plan *ret_plan);

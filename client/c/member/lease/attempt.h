@@ -38,8 +38,8 @@ struct rf_lease_attempt {
 
 /* Starts connecting. `timeout_ns` also limits how long the kernel retransmits a request.
  * Errors: -EMFILE, -ENOMEM and others; the attempt stays closed. */
-RF_NODISCARD int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns,
-                                       uint64_t now_ns, struct rf_error *err);
+[[nodiscard]] int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns,
+                                        uint64_t now_ns, struct rf_error *err);
 
 /* Closes the connection if it is open. With `has_failed`, the next connection starts with the next
  * address of the registry's host name. */
@@ -47,16 +47,16 @@ void rf_lease_attempt_close(struct rf_lease_attempt *attempt, bool has_failed);
 
 /* Connects, sends and reads. Returns 1 if it is connected and has nothing left to send, otherwise
  * 0. Errors: all are final. */
-RF_NODISCARD int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns,
-                                       struct rf_error *err);
+[[nodiscard]] int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns,
+                                        struct rf_error *err);
 
 /* When the next step is due without an event. */
 uint64_t rf_lease_attempt_next_ns(const struct rf_lease_attempt *attempt);
 
 /* Sends a request, after a step has returned 1. */
-RF_NODISCARD int rf_lease_attempt_send(struct rf_lease_attempt *attempt,
-                                       const struct rf_lease_request *request,
-                                       struct rf_error *err);
+[[nodiscard]] int rf_lease_attempt_send(struct rf_lease_attempt *attempt,
+                                        const struct rf_lease_request *request,
+                                        struct rf_error *err);
 
 /* Tells the registry that the close which follows is not a crash. It does not wait for a reply. */
 void rf_lease_attempt_release(struct rf_lease_attempt *attempt,
@@ -67,12 +67,12 @@ void rf_lease_attempt_release(struct rf_lease_attempt *attempt,
  * `is_due` becomes true. Revoking the old token then does not end the held lease.
  * Errors: -ENOMEM.
  */
-RF_NODISCARD int rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt,
-                                               struct rf_error *err);
+[[nodiscard]] int rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt,
+                                                struct rf_error *err);
 
 /* Returns 1 and the next reply, whose message is in `err`; or 0 if there is none yet. Call it
  * after each step, until it returns 0.
  * Errors: an error reply, or a protocol violation. */
-RF_NODISCARD int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
-                                          enum rf_wire_lease_result *ret_result,
-                                          struct rf_error *err);
+[[nodiscard]] int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
+                                           enum rf_wire_lease_result *ret_result,
+                                           struct rf_error *err);

@@ -35,7 +35,7 @@ typedef void rf_lease_state_callback(void *context, int state);
  * in. `registries` is "HOST:PORT,...". `options` has the credentials and `no_discovery`.
  * Errors: -EINVAL, -ENOMEM, -EMFILE, -EAGAIN; those of rf_credentials_init.
  */
-RF_NODISCARD int
+[[nodiscard]] int
 rf_lease_renewer_start(const struct rf_lease_request *request, const char *registries,
                        const struct regfast_lease_options *options,
                        rf_lease_state_callback *on_state, rf_server_callback *on_server,
@@ -68,5 +68,5 @@ bool rf_lease_renewer_is_secured(struct rf_lease_renewer *renewer);
 
 /* Deletes the instance, as crashed or as stopped. Only rf_lease_renewer_free may follow.
  * Errors: no registry has stored the DELETE: -ETIMEDOUT, -EHOSTUNREACH, a refusal. */
-RF_NODISCARD int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed,
-                                        uint32_t timeout_ms);
+[[nodiscard]] int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed,
+                                         uint32_t timeout_ms);

@@ -246,13 +246,13 @@ uint64_t rf_lifecycle_step(struct rf_lifecycle *life, uint64_t now_ns);
 
 /* Asks for a weight, and ends a slow start. With `may_announce`, the handover's copies precede it.
  * Errors: -ESHUTDOWN the member is leaving, has left or was deleted. */
-RF_NODISCARD int rf_lifecycle_set_weight(struct rf_lifecycle *life, int32_t weight,
-                                         bool may_announce, struct rf_error *err);
+[[nodiscard]] int rf_lifecycle_set_weight(struct rf_lifecycle *life, int32_t weight,
+                                          bool may_announce, struct rf_error *err);
 
 /* Announces a weight for an application that moves its entries itself. A slow start ends with the
  * full weight, and a handover with the present one. Errors: -ESHUTDOWN; -EINVAL it is exclusive. */
-RF_NODISCARD int rf_lifecycle_set_next_weight(struct rf_lifecycle *life, int32_t next_weight,
-                                              struct rf_error *err);
+[[nodiscard]] int rf_lifecycle_set_next_weight(struct rf_lifecycle *life, int32_t next_weight,
+                                               struct rf_error *err);
 
 /* Reports the result of the member's health check. A recovery may restart the slow start. */
 void rf_lifecycle_set_health(struct rf_lifecycle *life, struct rf_own_health health);

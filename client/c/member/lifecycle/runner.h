@@ -30,8 +30,8 @@ struct rf_runner_transport {
 struct rf_runner *rf_runner_new(const struct regfast_register_options *options);
 
 /* Takes the first step, and starts the thread. Errors: -EAGAIN. */
-RF_NODISCARD int rf_runner_start(struct rf_runner *runner, struct rf_runner_transport transport,
-                                 struct rf_error *err);
+[[nodiscard]] int rf_runner_start(struct rf_runner *runner, struct rf_runner_transport transport,
+                                  struct rf_error *err);
 
 /* Enters RF_PHASE_LEFT at once, and waits for the thread. Threads: one at a time. */
 void rf_runner_close(struct rf_runner *runner);
@@ -54,12 +54,12 @@ void rf_runner_wait(struct rf_runner *runner, uint64_t deadline_ns);
 /* ---- requests. Errors: those of the lifecycle and of `publish`. ---- */
 
 /* With `may_announce` it waits for the copies, and returns how many were missing in the end. */
-RF_NODISCARD int rf_runner_set_weight(struct rf_runner *runner, uint32_t weight, bool may_announce,
-                                      struct rf_error *err);
-RF_NODISCARD int rf_runner_set_next_weight(struct rf_runner *runner, int32_t next_weight,
-                                           struct rf_error *err);
-RF_NODISCARD int rf_runner_set_health(struct rf_runner *runner, struct rf_own_health health,
-                                      struct rf_error *err);
+[[nodiscard]] int rf_runner_set_weight(struct rf_runner *runner, uint32_t weight, bool may_announce,
+                                       struct rf_error *err);
+[[nodiscard]] int rf_runner_set_next_weight(struct rf_runner *runner, int32_t next_weight,
+                                            struct rf_error *err);
+[[nodiscard]] int rf_runner_set_health(struct rf_runner *runner, struct rf_own_health health,
+                                       struct rf_error *err);
 
 /* Hands over and drains. It returns early with an error if the weight 0 cannot be published. */
-RF_NODISCARD int rf_runner_leave(struct rf_runner *runner, uint32_t drain_ms);
+[[nodiscard]] int rf_runner_leave(struct rf_runner *runner, uint32_t drain_ms);

@@ -85,8 +85,9 @@ size_t rf_etcd_plan_unused_leases(const struct rf_etcd_plan *plan,
  * In the last case the caller must still execute the plan, because the plan may store or renew the
  * request's instance as the standby. That case is the only error that sets
  * `plan->result.instance`. */
-RF_NODISCARD int rf_etcd_plan_put(struct rf_etcd_plan *plan, const struct rf_lease_request *request,
-                                  uint64_t received_sequence, struct rf_error *err);
+[[nodiscard]] int rf_etcd_plan_put(struct rf_etcd_plan *plan,
+                                   const struct rf_lease_request *request,
+                                   uint64_t received_sequence, struct rf_error *err);
 
 void rf_etcd_plan_delete(struct rf_etcd_plan *plan, const struct rf_lease_request *request);
 

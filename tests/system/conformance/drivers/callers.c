@@ -7,7 +7,6 @@
 #include <pthread.h>
 #include <regfast.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,7 +26,7 @@ static char **owners;
 static size_t owners_count;
 static atomic_bool is_stopping;
 static int new_callers_fd; /* counts the callers that the event loop has yet to start */
-static _Thread_local char error[REGFAST_ERROR_SIZE];
+static thread_local char error[REGFAST_ERROR_SIZE];
 
 static void require(bool condition, const char *message)
 {

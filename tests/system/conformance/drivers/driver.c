@@ -7,7 +7,6 @@
 #include <pthread.h>
 #include <regfast.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

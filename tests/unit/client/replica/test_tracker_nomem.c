@@ -400,7 +400,7 @@ static void a_failed_allocation_hides_no_lost_key(void **state)
         put(2, 40);
         assert_true(next_page(&page));
         failing_alloc_in = count;
-        (void)!rf_replica_page(replica, &page, 1, nullptr);
+        (void)rf_replica_page(replica, &page, 1, nullptr);
         if (regfast_tracker_next(tracker, &moves) == -ENOMEM) {
             assert_int_equal(regfast_tracker_next(tracker, &moves), 1);
         }

@@ -63,7 +63,7 @@ static struct rf_catalog *commit_and_hold(void)
 {
     struct rf_catalog *next = nullptr;
     struct rf_catalog *old = catalog;
-    (void)!rf_member_table_commit(table, &next, nullptr); /* an allocation may fail */
+    (void)rf_member_table_commit(table, &next, nullptr); /* an allocation may fail */
     if (next == nullptr) {
         return nullptr;
     }
@@ -84,7 +84,7 @@ static struct rf_ring_progress update(void)
 static void finish(struct rf_ring_job *job)
 {
     rf_ring_job_run(job);
-    (void)!rf_ring_job_end(table, job, now_ns += RF_MS, nullptr); /* an allocation may fail */
+    (void)rf_ring_job_end(table, job, now_ns += RF_MS, nullptr); /* an allocation may fail */
 }
 
 static void settle(void)

@@ -58,8 +58,8 @@ static void structs_of_two_threads_share_no_cache_line(void **state)
 {
     (void)state;
     assert_int_equal(sizeof(struct fruit_counters) % 64, 0);
-    assert_int_equal(_Alignof(struct fruit_counters), 64);
-    assert_int_equal(_Alignof(struct rf_server_counters), 64);
+    assert_int_equal(alignof(struct fruit_counters), 64);
+    assert_int_equal(alignof(struct rf_server_counters), 64);
 }
 
 static void every_server_counter_says_what_it_counts(void **state)

@@ -43,7 +43,7 @@ static void keep_line(void *context, enum rf_log_level level, const char *line)
 
 static int setup(void **state)
 {
-    struct fixture *fixture = aligned_alloc(_Alignof(struct fixture), sizeof(*fixture));
+    struct fixture *fixture = aligned_alloc(alignof(struct fixture), sizeof(*fixture));
     assert_non_null(fixture);
     memset(fixture, 0, sizeof(*fixture));
     fixture->reconciler.log =

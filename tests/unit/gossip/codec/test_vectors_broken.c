@@ -45,7 +45,7 @@ static void walk_serf(struct rf_slice bytes)
         struct rf_cursor filters = rf_cursor_array(message.query.filters);
         while (rf_cursor_next_raw(&filters, &value)) {
             struct rf_serf_filter filter;
-            (void)!rf_serf_filter_decode(value, &filter);
+            (void)rf_serf_filter_decode(value, &filter);
         }
     }
 }
@@ -72,7 +72,7 @@ static void take_packet(const struct rf_envelope *envelope, enum rf_stream_role 
 {
     (void)role;
     struct rf_slice message;
-    (void)!rf_packet_open(&packet, envelope, bytes.data, bytes.size);
+    (void)rf_packet_open(&packet, envelope, bytes.data, bytes.size);
     while (rf_packet_next(&packet, &message)) {
         walk_message(message);
     }
@@ -109,7 +109,7 @@ static void take_bare(const struct rf_envelope *envelope, enum rf_stream_role ro
         assert_true(tag.value.size <= bytes.size);
     }
     struct rf_serf_filter filter;
-    (void)!rf_serf_filter_decode(bytes, &filter);
+    (void)rf_serf_filter_decode(bytes, &filter);
     walk_serf(bytes);
 }
 

@@ -261,7 +261,7 @@ static void apply_rules(struct rf_machine *machine)
     forget_peers(machine);
 }
 
-__attribute__((unused)) static void assert_invariants(const struct rf_machine *machine)
+[[maybe_unused]] static void assert_invariants(const struct rf_machine *machine)
 {
     const char *violation = rf_machine_check_invariants(machine);
     if (violation != nullptr) {

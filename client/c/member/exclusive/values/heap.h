@@ -12,7 +12,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* A zeroed heap is empty. It must not move while it has values. Threads: one at a time. */
