@@ -26,7 +26,7 @@
 #include "gossip/base/settings.h"
 
 /* The first byte of a stream between registries. No memberlist message type has this value. */
-enum { RF_GOSSIP_PEER_STREAM_BYTE = 0xB7 };
+constexpr int RF_GOSSIP_PEER_STREAM_BYTE = 0xB7;
 
 struct rf_gossip_tag {
     const char *name;
@@ -230,7 +230,7 @@ struct rf_slice rf_gossip_label(const struct rf_gossip *gossip);
  */
 void rf_gossip_reconnect(struct rf_gossip *gossip, const struct rf_address *address);
 
-enum { RF_GOSSIP_SILENT_SEEDS_MAX = 16 };
+constexpr int RF_GOSSIP_SILENT_SEEDS_MAX = 16;
 
 /*
  * Copies addresses of seeds that have never answered, and returns their number. Attempts to join

@@ -11,11 +11,10 @@
 #include "core/base/thread.h"
 #include "core/wire/wire.h"
 
-enum {
-    FIRST_COPY_TIMEOUT_MS = 10000,
-    TABLE_WARMUP_MS = 1100,   /* a busy local copy gets its lookup table at the next heartbeat */
-    LOCAL_SAMPLE_PERIOD = 64, /* reading the clock costs as much as a local lookup */
-};
+constexpr int FIRST_COPY_TIMEOUT_MS = 10000;
+/* a busy local copy gets its lookup table at the next heartbeat */
+constexpr int TABLE_WARMUP_MS = 1100;
+constexpr int LOCAL_SAMPLE_PERIOD = 64; /* reading the clock costs as much as a local lookup */
 
 struct run {
     const struct rf_bench_target *target;

@@ -12,7 +12,7 @@
 #include "core/base/alloc.h"
 #include "tools/common/install_path.h"
 
-enum { ARGUMENTS_MAX = 64 };
+constexpr int ARGUMENTS_MAX = 64;
 
 struct arguments {
     char *texts[ARGUMENTS_MAX + 1];

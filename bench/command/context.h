@@ -14,15 +14,13 @@
 #include "tools/common/options.h"
 
 /* Exit codes. */
-enum {
-    RF_BENCH_OK = 0,
-    RF_BENCH_FAILED = 1, /* the measurement failed or had errors */
-    RF_BENCH_USAGE = 2,
-    RF_BENCH_UNAVAILABLE = 4,   /* no server; the same code as in regfast */
-    RF_BENCH_INTERRUPTED = 130, /* as shells report SIGINT */
-};
+constexpr int RF_BENCH_OK = 0;
+constexpr int RF_BENCH_FAILED = 1; /* the measurement failed or had errors */
+constexpr int RF_BENCH_USAGE = 2;
+constexpr int RF_BENCH_UNAVAILABLE = 4;   /* no server; the same code as in regfast */
+constexpr int RF_BENCH_INTERRUPTED = 130; /* as shells report SIGINT */
 
-enum { RF_BENCH_RATES_MAX = 64 };
+constexpr int RF_BENCH_RATES_MAX = 64;
 
 /* Validated, except for the grid, the protocols and the rows. */
 struct rf_bench_options {

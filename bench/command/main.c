@@ -31,19 +31,19 @@
 #include "tools/common/standard_fds.h"
 
 /* Scopes of options. */
-enum {
-    LOAD = 1,
-    CEILING = 2,
-    COMPARE = 4,
-    RESPOND = 8,
-    MEMBERS = 16,
-    LOOKUPS = 32,
-    SCALE = 64,
-    CLIENT = 128,
-    RUNS = LOAD | CEILING | COMPARE
-};
+constexpr int LOAD = 1;
+constexpr int CEILING = 2;
+constexpr int COMPARE = 4;
+constexpr int RESPOND = 8;
+constexpr int MEMBERS = 16;
+constexpr int LOOKUPS = 32;
+constexpr int SCALE = 64;
+constexpr int CLIENT = 128;
+constexpr int RUNS = LOAD | CEILING | COMPARE;
 
-enum { REGISTRY_PORT = 9800, GOSSIP_PORT = 7370, DAY_MS = 24 * 3600 * 1000 };
+constexpr int REGISTRY_PORT = 9800;
+constexpr int GOSSIP_PORT = 7370;
+constexpr int DAY_MS = 24 * 3600 * 1000;
 
 typedef int run_command(struct rf_bench_context *context);
 
@@ -96,7 +96,7 @@ static const struct command {
      nullptr, LOOKUPS, &rf_bench_local},
 };
 
-enum { COMMANDS_COUNT = sizeof(commands) / sizeof(commands[0]) };
+constexpr int COMMANDS_COUNT = sizeof(commands) / sizeof(commands[0]);
 
 static struct rf_bench_options values;
 static struct rf_options_given given;

@@ -10,14 +10,13 @@
 #include "bench/io/io.h"
 #include "net/engine/uring_ring.h"
 
-enum {
-    RF_BENCH_EPOLL_EVENTS = 256,        /* per round */
-    RF_BENCH_EPOLL_BUFFER = 256 * 1024, /* shared by all sockets, so it stays in the cache */
-    RF_BENCH_URING_BUFFER = 32 * 1024,  /* holds a batch of 256 replies of 48 bytes */
-    RF_BENCH_URING_BUFFERS_MIN = 8, /* few, because they are used in rotation and a long rotation
-                                       evicts them from the cache */
-    RF_BENCH_URING_BUFFERS_MAX = 256,
-};
+constexpr int RF_BENCH_EPOLL_EVENTS = 256; /* per round */
+/* shared by all sockets, so it stays in the cache */
+constexpr int RF_BENCH_EPOLL_BUFFER = 256 * 1024;
+constexpr int RF_BENCH_URING_BUFFER = 32 * 1024; /* holds a batch of 256 replies of 48 bytes */
+/* few, because they are used in rotation and a long rotation evicts them from the cache */
+constexpr int RF_BENCH_URING_BUFFERS_MIN = 8;
+constexpr int RF_BENCH_URING_BUFFERS_MAX = 256;
 
 struct rf_bench_socket {
     int fd;             /* -1: none */

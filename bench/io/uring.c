@@ -10,12 +10,11 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
-enum {
-    OP_RECEIVE = 0,
-    OP_SEND = 1
-}; /* The lowest bit of user_data. The other bits are the socket's index. */
+/* The lowest bit of user_data. The other bits are the socket's index. */
+constexpr int OP_RECEIVE = 0;
+constexpr int OP_SEND = 1;
 
-enum { SPINS_BETWEEN_CLOCKS = 32 };
+constexpr int SPINS_BETWEEN_CLOCKS = 32;
 
 static unsigned count_buffers(uint32_t sockets_max)
 {

@@ -13,7 +13,7 @@
 #include "core/os/file.h"
 #include "core/wire/wire.h"
 
-enum { RECEIVE_SIZE = 16 * 1024 };
+constexpr int RECEIVE_SIZE = 16 * 1024;
 
 int rf_bench_resolve(const char *server, struct rf_address *ret_address, struct rf_error *err)
 {

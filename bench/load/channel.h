@@ -15,7 +15,7 @@
 #include "core/base/slice.h"
 #include "core/encoding/address.h"
 
-enum { RF_BENCH_CHANNEL_TIMEOUT_S = 30 }; /* of a blocking receive */
+constexpr int RF_BENCH_CHANNEL_TIMEOUT_S = 30; /* of a blocking receive */
 
 struct rf_bench_channel {
     int fd;          /* -1: none, or bench/io has taken it */

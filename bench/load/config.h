@@ -15,13 +15,12 @@
 #include "core/base/error.h"
 #include "core/encoding/address.h"
 
-enum {
-    RF_BENCH_CONNECTIONS_MAX = 65536,
-    RF_BENCH_DEPTH_MAX = 65536,
-    RF_BENCH_THREADS_MAX = 256,
-    RF_BENCH_CPUS_MAX = 256,
-    RF_BENCH_DRAIN_MS = 2000, /* wait for outstanding replies; any still missing are errors */
-};
+constexpr int RF_BENCH_CONNECTIONS_MAX = 65536;
+constexpr int RF_BENCH_DEPTH_MAX = 65536;
+constexpr int RF_BENCH_THREADS_MAX = 256;
+constexpr int RF_BENCH_CPUS_MAX = 256;
+/* wait for outstanding replies; any still missing are errors */
+constexpr int RF_BENCH_DRAIN_MS = 2000;
 
 struct rf_bench_load_config {
     const char *server; /* "HOST:PORT" */

@@ -14,13 +14,11 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
-enum {
-    START_IN_NS = 1000 * 1000,  /* time for all threads to wake up */
-    TICK_NS = 20 * 1000 * 1000, /* how soon a new version of the group is noticed */
-    PROGRESS_TICKS = 25,
-    RETRY_TICKS = 5, /* after the group could not be fetched, or has not changed */
-    ORACLES_MAX = 2, /* the current one and the next */
-};
+constexpr int START_IN_NS = 1000 * 1000;  /* time for all threads to wake up */
+constexpr int TICK_NS = 20 * 1000 * 1000; /* how soon a new version of the group is noticed */
+constexpr int PROGRESS_TICKS = 25;
+constexpr int RETRY_TICKS = 5; /* after the group could not be fetched, or has not changed */
+constexpr int ORACLES_MAX = 2; /* the current one and the next */
 
 /* ---- threads ---- */
 

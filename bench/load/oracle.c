@@ -287,7 +287,8 @@ static bool is_name(const char name[REGFAST_NAME_SIZE], const uint8_t *bytes, si
 bool rf_bench_oracle_has_owner(const struct rf_bench_oracle *oracle, uint32_t position,
                                const struct regfast_owner *owner)
 {
-    enum { ID_SIZE_OFFSET = RF_WIRE_HEADER_SIZE + 8, ID_OFFSET = ID_SIZE_OFFSET + 1 };
+    constexpr int ID_SIZE_OFFSET = RF_WIRE_HEADER_SIZE + 8;
+    constexpr int ID_OFFSET = ID_SIZE_OFFSET + 1;
     const struct rf_bench_answer *reply = rf_bench_oracle_answer(oracle, position);
     const size_t id_size = reply->bytes[ID_SIZE_OFFSET];
     const size_t addr_offset = ID_OFFSET + id_size;

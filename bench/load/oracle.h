@@ -19,7 +19,8 @@
 /* The body of an HTTP answer. Ids and addresses of the benchmark's own members need no escapes. */
 #define RF_BENCH_JSON_ANSWER "{\"id\":\"%s\",\"addr\":\"%s\"}\n"
 
-enum { RF_BENCH_ANSWER_SIZE_MAX = 3 * RF_NAME_SIZE_MAX + 64 }; /* three names, and their framing */
+/* three names, and their framing */
+constexpr int RF_BENCH_ANSWER_SIZE_MAX = 3 * RF_NAME_SIZE_MAX + 64;
 
 /*
  * The expected bytes when a given member is the owner: the reply to MATCH with request id 0, an
@@ -110,7 +111,7 @@ void rf_bench_oracle_free(struct rf_bench_oracle *oracle);
 /* The owner in all replies of the ceiling: 27 bytes of id and addr, for a reply of 48. */
 extern const struct rf_bench_member rf_bench_ceiling_member;
 
-enum { RF_BENCH_CEILING_VERSION = 1 };
+constexpr int RF_BENCH_CEILING_VERSION = 1;
 
 /*
  * Encodes the ceiling's fixed reply for this number of keys, with request id 0. Returns its size,

@@ -7,12 +7,10 @@
 #include "core/encoding/bytes.h"
 #include "core/wire/wire.h"
 
-enum {
-    STATUS_OFFSET = 5,    /* of the status in a header; two zero bytes follow it */
-    ID_OFFSET = 8,        /* of the request id in a header */
-    TEXT_LINE_MAX = 1024, /* for Redis and memcached; longer than any error message */
-    HTTP_HEAD_MAX = 1024, /* the registry and nginx send less than 200 bytes */
-};
+constexpr int STATUS_OFFSET = 5;    /* of the status in a header; two zero bytes follow it */
+constexpr int ID_OFFSET = 8;        /* of the request id in a header */
+constexpr int TEXT_LINE_MAX = 1024; /* for Redis and memcached; longer than any error message */
+constexpr int HTTP_HEAD_MAX = 1024; /* the registry and nginx send less than 200 bytes */
 
 static const char mismatch[] = "not the member that the local ring gives: ";
 
@@ -218,7 +216,8 @@ static ptrdiff_t read_frame(struct reader *reader, const uint8_t *at, size_t siz
  */
 static size_t skip_right_matches(struct reader *reader, const uint8_t *data, size_t size)
 {
-    enum { VERSION_OFFSET = RF_WIRE_HEADER_SIZE, ENTRY_OFFSET = VERSION_OFFSET + 8 };
+    constexpr int VERSION_OFFSET = RF_WIRE_HEADER_SIZE;
+    constexpr int ENTRY_OFFSET = VERSION_OFFSET + 8;
     const struct rf_bench_oracle *oracle = reader->oracle;
     uint32_t requests_count = reader->workload->requests_count;
     uint32_t position = reader->position;

@@ -8,7 +8,7 @@
 
 #include "core/metrics/histogram.h"
 
-enum { RF_BENCH_TLS_TEXT_SIZE = 64 };
+constexpr int RF_BENCH_TLS_TEXT_SIZE = 64;
 
 /* The resident memory of a server's process before and with idle connections. */
 struct bench_idle {

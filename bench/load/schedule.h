@@ -10,7 +10,7 @@
 
 #include <stdint.h>
 
-enum { RF_BENCH_RATE_MAX = 1000 * 1000 * 1000 }; /* In requests per second. */
+constexpr int RF_BENCH_RATE_MAX = 1000 * 1000 * 1000; /* In requests per second. */
 
 /* One thread's requests: every `stride`th, starting at `first`. */
 struct rf_bench_schedule {

@@ -13,11 +13,9 @@
 #include "core/base/clock.h"
 #include "core/wire/wire.h"
 
-enum {
-    WAIT_MAX_NS = 100 * 1000 * 1000,        /* to poll the clock and the oracle regularly */
-    SPIN_BELOW_NS = 200 * 1000,             /* sleeping for less might miss the next send */
-    INPUT_MAX = 2 * RF_WIRE_REPLY_SIZE_MAX, /* a partial reply and the data after it */
-};
+constexpr int WAIT_MAX_NS = 100 * 1000 * 1000; /* to poll the clock and the oracle regularly */
+constexpr int SPIN_BELOW_NS = 200 * 1000;      /* sleeping for less might miss the next send */
+constexpr int INPUT_MAX = 2 * RF_WIRE_REPLY_SIZE_MAX; /* a partial reply and the data after it */
 
 /* Requests that were sent together. */
 struct batch {

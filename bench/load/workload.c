@@ -13,7 +13,8 @@
 #include "core/encoding/bytes.h"
 #include "core/wire/wire.h"
 
-enum { ESCAPED_SIZE = 3 * RF_NAME_SIZE_MAX + 1, GRPC_PREFIX_SIZE = 5 };
+constexpr int ESCAPED_SIZE = 3 * RF_NAME_SIZE_MAX + 1;
+constexpr int GRPC_PREFIX_SIZE = 5;
 
 const char *const rf_bench_protocol_names[] = {
     "registry", "ceiling",       "redis", "memcached", "registry-grpc",
@@ -154,7 +155,7 @@ static size_t encode_get(uint8_t *out, size_t out_size,
 /* Returns the end of the field. */
 static uint8_t *write_text_field(uint8_t *at, size_t field, const char *text)
 {
-    enum { LENGTH_DELIMITED = 2 };
+    constexpr int LENGTH_DELIMITED = 2;
     const size_t length = strlen(text);
     RF_ASSERT(length <= UINT8_MAX);
     *at++ = (uint8_t)(field << 3 | LENGTH_DELIMITED);
@@ -185,7 +186,8 @@ size_t rf_bench_grpc_message(uint8_t *out, const char *const *texts, size_t coun
 
 size_t rf_bench_grpc_add_options(uint8_t *message, size_t size, const char *zone, bool flag)
 {
-    enum { ZONE_FIELD = 5, FLAG_FIELD = 6 };
+    constexpr int ZONE_FIELD = 5;
+    constexpr int FLAG_FIELD = 6;
     uint8_t *at = message + size;
     if (zone != nullptr && zone[0] != '\0') {
         at = write_text_field(at, ZONE_FIELD, zone);

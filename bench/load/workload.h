@@ -16,13 +16,11 @@
 #include "core/base/error.h"
 #include "core/value/member.h"
 
-enum {
-    RF_BENCH_KEY_SIZE = 16,
-    RF_BENCH_GROUPS_MAX = 60000,
-    RF_BENCH_KEYS_MAX = 16 * 1000 * 1000, /* distinct keys; needs 0.5 GiB of requests */
-    RF_BENCH_UNIFORM_DRAWS_MIN = 4096,    /* so that connections rarely wrap around */
-    RF_BENCH_ZIPF_DRAWS_MIN = 1 << 16,    /* so that rare keys occur */
-};
+constexpr int RF_BENCH_KEY_SIZE = 16;
+constexpr int RF_BENCH_GROUPS_MAX = 60000;
+constexpr int RF_BENCH_KEYS_MAX = 16 * 1000 * 1000; /* distinct keys; needs 0.5 GiB of requests */
+constexpr int RF_BENCH_UNIFORM_DRAWS_MIN = 4096;    /* so that connections rarely wrap around */
+constexpr int RF_BENCH_ZIPF_DRAWS_MIN = 1 << 16;    /* so that rare keys occur */
 
 /* The server and its protocol. */
 enum rf_bench_protocol {
@@ -71,7 +69,7 @@ static inline bool rf_bench_has_options(const struct rf_bench_workload_config *c
 }
 
 /* The value of the header Authorization, or an empty text if there is no token. */
-enum { RF_BENCH_AUTHORIZATION_SIZE = sizeof("Bearer ") + RF_TOKEN_SIZE_MAX };
+constexpr int RF_BENCH_AUTHORIZATION_SIZE = sizeof("Bearer ") + RF_TOKEN_SIZE_MAX;
 const char *rf_bench_authorization(const struct rf_credentials *credentials,
                                    char text[RF_BENCH_AUTHORIZATION_SIZE]);
 

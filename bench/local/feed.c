@@ -10,7 +10,8 @@
 #include "core/catalog/digest.h"
 #include "core/wire/wire.h"
 
-enum { INSTANCE = 1, ID_SIZE = 24 };
+constexpr int INSTANCE = 1;
+constexpr int ID_SIZE = 24;
 
 static const char group[] = "web";
 

@@ -24,13 +24,11 @@
 #include "core/base/clock.h"
 #include "core/ring/inline.h"
 
-enum {
-    ROUNDS_MAX = 15,
-    THREADS_MAX = 2,
-    BATCH = 64,              /* keys per batch call */
-    CHUNK = 8192,            /* lookups between clock readings */
-    AGREE_KEYS = 200 * 1000, /* enough for the library to build its table */
-};
+constexpr int ROUNDS_MAX = 15;
+constexpr int THREADS_MAX = 2;
+constexpr int BATCH = 64;              /* keys per batch call */
+constexpr int CHUNK = 8192;            /* lookups between clock readings */
+constexpr int AGREE_KEYS = 200 * 1000; /* enough for the library to build its table */
 
 struct set {
     uint32_t members, replicas, interval_ms;

@@ -11,7 +11,8 @@
 
 #include "core/base/error.h"
 
-enum { QUANTILES_PER_DECADE = 12, QUANTILE_DECADES = 5 /* to the 99.999th percentile */ };
+constexpr int QUANTILES_PER_DECADE = 12;
+constexpr int QUANTILE_DECADES = 5; /* to the 99.999th percentile */
 
 static json_t *number_if(bool is_known, double value)
 {

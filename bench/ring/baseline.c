@@ -6,7 +6,8 @@
 #include <string.h>
 #include <sys/mman.h>
 
-enum { HUGE_PAGE_SIZE = 2 * 1024 * 1024, CACHE_LINE_SIZE = 64 };
+constexpr int HUGE_PAGE_SIZE = 2 * 1024 * 1024;
+constexpr int CACHE_LINE_SIZE = 64;
 
 void *baseline_alloc(size_t size)
 {

@@ -9,7 +9,7 @@
 
 #include "core/ring/ring.h"
 
-enum { MMAP_THRESHOLD = 1024 * 1024 };
+constexpr int MMAP_THRESHOLD = 1024 * 1024;
 
 json_t *rf_bench_micro_number(double value)
 {

@@ -22,16 +22,14 @@
 #include "core/ring/inline.h"
 #include "core/value/pins.h"
 
-enum {
-    ROUNDS_MAX = 31,
-    BATCH = 64,              /* keys per batch call */
-    AGREE_KEYS = 200 * 1000, /* on which all methods must agree first */
-    ID_SIZE = 24,
-    DISABLED_SHARE = 20, /* as a divisor */
-    PINS = 100,
-    TAIL_SHARE = 10000, /* as a divisor: the lookups above the 99.99th percentile */
-    TAIL_NS_MAX = 4095, /* longer ones were interrupted, and do not count */
-};
+constexpr int ROUNDS_MAX = 31;
+constexpr int BATCH = 64;              /* keys per batch call */
+constexpr int AGREE_KEYS = 200 * 1000; /* on which all methods must agree first */
+constexpr int ID_SIZE = 24;
+constexpr int DISABLED_SHARE = 20; /* as a divisor */
+constexpr int PINS = 100;
+constexpr int TAIL_SHARE = 10000; /* as a divisor: the lookups above the 99.99th percentile */
+constexpr int TAIL_NS_MAX = 4095; /* longer ones were interrupted, and do not count */
 
 struct plan {
     size_t rounds;

@@ -15,13 +15,11 @@
 #include "core/base/clock.h"
 #include "core/os/file.h"
 
-enum {
-    ARGUMENTS_MAX = 64,
-    EVENTS_MAX = 1024,
-    POLL_MS = 100,
-    STALL_S = 120,
-    OPEN_DIRECTORIES_MAX = 8,
-};
+constexpr int ARGUMENTS_MAX = 64;
+constexpr int EVENTS_MAX = 1024;
+constexpr int POLL_MS = 100;
+constexpr int STALL_S = 120;
+constexpr int OPEN_DIRECTORIES_MAX = 8;
 
 /* ---- errors ---- */
 

@@ -21,10 +21,8 @@
 #include "core/base/slice.h"
 #include "core/value/lease.h"
 
-enum {
-    RF_BENCH_NODES = 3, /* one more can join */
-    RF_BENCH_NAME_SIZE = 64,
-};
+constexpr int RF_BENCH_NODES = 3; /* one more can join */
+constexpr int RF_BENCH_NAME_SIZE = 64;
 
 /* The metadata of every member. */
 #define RF_BENCH_META "version=1.20.3\nzone=west-1\n"

@@ -15,15 +15,16 @@
 #include "core/base/clock.h"
 #include "core/encoding/bytes.h"
 
-enum {
-    FIRST_PORT = 23790, /* below the ephemeral ports */
-    PREFIX_SIZE = 5,    /* of a gRPC message */
-    TEXT_SIZE = 256,
-    WINDOW_SIZE = 1 << 30,
-    RETRY_MS = 10,
-};
+constexpr int FIRST_PORT = 23790; /* below the ephemeral ports */
+constexpr int PREFIX_SIZE = 5;    /* of a gRPC message */
+constexpr int TEXT_SIZE = 256;
+constexpr int WINDOW_SIZE = 1 << 30;
+constexpr int RETRY_MS = 10;
 
-enum { GRPC_OK = 0, GRPC_EXHAUSTED = 8, GRPC_PRECONDITION = 9, GRPC_UNAVAILABLE = 14 };
+constexpr int GRPC_OK = 0;
+constexpr int GRPC_EXHAUSTED = 8;
+constexpr int GRPC_PRECONDITION = 9;
+constexpr int GRPC_UNAVAILABLE = 14;
 
 enum method { GRANT, KEEP_ALIVE, PUT, RANGE, WATCH, STATUS, MEMBER_ADD };
 

@@ -10,7 +10,9 @@
 #include "core/base/clock.h"
 #include "core/wire/member.h"
 
-enum { REQUEST_SIZE_MAX = 128, RETRY_MS = 1, WRITE_ID = 0 /* a renewal has its lease's number */ };
+constexpr int REQUEST_SIZE_MAX = 128;
+constexpr int RETRY_MS = 1;
+constexpr int WRITE_ID = 0; /* a renewal has its lease's number */
 
 /* ---- nodes ---- */
 

@@ -8,7 +8,7 @@
 
 #include "bench/scale/rows.h"
 
-enum { RF_BENCH_SCALE_ROUNDS_MAX = 101 };
+constexpr int RF_BENCH_SCALE_ROUNDS_MAX = 101;
 
 /* What is measured. The others are compared with the first. */
 enum rf_bench_subject { RF_BENCH_OWN, RF_BENCH_BASELINE, RF_BENCH_ETCD, RF_BENCH_SUBJECTS };

@@ -12,20 +12,18 @@
 #include "core/base/clock.h"
 #include "core/value/member.h"
 
-enum {
-    WRITES_MAX = 100, /* in flight */
-    FIRST_PORT = 8080,
-    WATCHED_MEMBERS = 24,
-    CHANGE_INTERVAL_MS = 50, /* of the rows propagation and disk */
-    BROADCASTS = 3,          /* changes that all watchers get */
-    SMALL_MEMBERS_MAX = 100, /* in the group with which the matched one is compared */
-    MATCHED_CHANGES_MAX = 200,
-    DISK_DURATIONS = 8,
-    CONNECT_BATCH = 256, /* stays below the listen backlog */
-    COUNT_INTERVAL_MS = 10,
-    PROGRESS_INTERVAL_MS = 250,
-    WATCHER_NODE = 1, /* the watched member that changes is at node 0 */
-};
+constexpr int WRITES_MAX = 100; /* in flight */
+constexpr int FIRST_PORT = 8080;
+constexpr int WATCHED_MEMBERS = 24;
+constexpr int CHANGE_INTERVAL_MS = 50; /* of the rows propagation and disk */
+constexpr int BROADCASTS = 3;          /* changes that all watchers get */
+constexpr int SMALL_MEMBERS_MAX = 100; /* in the group with which the matched one is compared */
+constexpr int MATCHED_CHANGES_MAX = 200;
+constexpr int DISK_DURATIONS = 8;
+constexpr int CONNECT_BATCH = 256; /* stays below the listen backlog */
+constexpr int COUNT_INTERVAL_MS = 10;
+constexpr int PROGRESS_INTERVAL_MS = 250;
+constexpr int WATCHER_NODE = 1; /* the watched member that changes is at node 0 */
 
 const char *const rf_bench_row_names[RF_BENCH_ROWS] = {
     "registration", "rest", "memory", "propagation", "watchers", "disk", "join", "change",

@@ -42,7 +42,7 @@ enum rf_bench_figure {
     RF_BENCH_FIGURES,
 };
 
-enum { RF_BENCH_SCALE_DURATION_MS_MAX = 10 * 60 * 1000 }; /* each change needs a port number */
+constexpr int RF_BENCH_SCALE_DURATION_MS_MAX = 10 * 60 * 1000; /* each change needs a port number */
 
 /* All counts are at least 1. */
 struct rf_bench_scale_config {

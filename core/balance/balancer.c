@@ -7,9 +7,11 @@
 #include "core/base/container.h"
 
 /* The costs for each member of the group. */
-enum { INDEX_WORK = 24, SUBSET_WORK = 2, METADATA_WORK = 12 };
+constexpr int INDEX_WORK = 24;
+constexpr int SUBSET_WORK = 2;
+constexpr int METADATA_WORK = 12;
 
-enum { SMALL_SLOTS_MAX = 1024 }; /* the subset of such a group takes only microseconds */
+constexpr int SMALL_SLOTS_MAX = 1024; /* the subset of such a group takes only microseconds */
 
 /* ---- the index ---- */
 

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-enum { ENABLED_MAX = 64 }; /* by one decision, because remembered loads may be outdated */
+constexpr int ENABLED_MAX = 64; /* by one decision, because remembered loads may be outdated */
 
 static double fair_load(const struct rf_decision *decision)
 {

@@ -7,7 +7,7 @@
 
 #include "core/base/text.h"
 
-enum { REPORTS_PER_TRIMMED = 10 };
+constexpr int REPORTS_PER_TRIMMED = 10;
 
 bool rf_load_takes_part(const struct rf_member *member)
 {

@@ -27,7 +27,8 @@ double rf_group_load_mean(const struct rf_group *group);
 /* Whether a change of a running member disables or enables points. Either may be NULL. */
 bool rf_load_is_move(const struct rf_member *before, const struct rf_member *after);
 
-enum { RF_LOAD_MOVE_TEXT_SIZE = 280, RF_LOAD_UNKNOWN = -1 };
+constexpr int RF_LOAD_MOVE_TEXT_SIZE = 280;
+constexpr int RF_LOAD_UNKNOWN = -1;
 
 /*
  * Describes such a move, with the loads of `group`, which is the version before it. *mean saves

@@ -3,10 +3,8 @@
 
 #include "core/placement/v2.h"
 
-enum {
-    CELLS = RF_DISABLED_POINTS_MAX,
-    LAYERS = CELLS / RF_V2_SECTORS, /* each has one point in each sector */
-};
+constexpr int CELLS = RF_DISABLED_POINTS_MAX;
+constexpr int LAYERS = CELLS / RF_V2_SECTORS; /* each has one point in each sector */
 
 void rf_meter_init(struct rf_meter *meter, const char *id)
 {

@@ -15,7 +15,7 @@
 
 #include "core/value/disabled.h"
 
-enum { RF_METER_COST_MAX = 1000000 };
+constexpr int RF_METER_COST_MAX = 1000000;
 
 /* What was served in one round. */
 struct rf_meter_sample {

@@ -11,14 +11,12 @@
 #include "core/ring/arcs.h"
 #include "core/value/pins.h"
 
-enum {
-    SMOOTHING_ROUNDS = 4,   /* a sample counts a quarter */
-    SETTLED_AGE = 2,        /* a point needs so many samples before it is given away */
-    STREAK_ROUNDS = 20,     /* so that a short burst moves nothing */
-    HOLDS_MAX = 2,          /* a member waits for at most so many lengths of a hold */
-    RECALLED_ROUNDS = 2160, /* six hours, after which a failing peer is tried again */
-    UNLISTED_ROUNDS_MAX = 6,
-};
+constexpr int SMOOTHING_ROUNDS = 4;   /* a sample counts a quarter */
+constexpr int SETTLED_AGE = 2;        /* a point needs so many samples before it is given away */
+constexpr int STREAK_ROUNDS = 20;     /* so that a short burst moves nothing */
+constexpr int HOLDS_MAX = 2;          /* a member waits for at most so many lengths of a hold */
+constexpr int RECALLED_ROUNDS = 2160; /* six hours, after which a failing peer is tried again */
+constexpr int UNLISTED_ROUNDS_MAX = 6;
 
 #define FORGETTING 0.9999 /* each round, so a remembered load halves in about a day */
 

@@ -11,7 +11,7 @@
 #include "core/base/random.h"
 #include "core/catalog/catalog.h"
 
-enum { RF_REBALANCE_HOLD_ROUNDS_DEFAULT = 30 };
+constexpr int RF_REBALANCE_HOLD_ROUNDS_DEFAULT = 30;
 
 /* An exponential moving average that starts as a plain mean. */
 struct rf_smoothed {

@@ -5,14 +5,12 @@
 
 #include "core/base/clock.h"
 
-enum {
-    SETS_PER_MEMBER = 8, /* two counters for each key that can be hot at one time */
-    SETS_MAX = 32768,
-    CACHE_SIZE_PER_SET = 32,
-    HALF_LIFE_LOOKUPS = 25, /* per set; fewer would make the members' loads too noisy */
-    HALF_LIFE_S = 60,       /* for a thread that makes few lookups */
-    HALF_LIVES_MAX = 63,
-};
+constexpr int SETS_PER_MEMBER = 8; /* two counters for each key that can be hot at one time */
+constexpr int SETS_MAX = 32768;
+constexpr int CACHE_SIZE_PER_SET = 32;
+constexpr int HALF_LIFE_LOOKUPS = 25; /* per set; fewer would make the members' loads too noisy */
+constexpr int HALF_LIFE_S = 60;       /* for a thread that makes few lookups */
+constexpr int HALF_LIVES_MAX = 63;
 
 static size_t sets_for(size_t members_count)
 {

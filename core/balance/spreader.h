@@ -14,11 +14,12 @@
 
 #include "core/base/random.h"
 
-enum {
-    RF_COPIES_MAX = 1024,      /* members that share one key; as many as a replica set can have */
-    RF_COPIES_PER_MEMBER = 16, /* one copy of a key carries a sixteenth of a member's mean load */
-    RF_LOOKUPS_PER_COPY = 6,   /* fewer lookups of a key can be chance, whatever they cost */
-};
+/* members that share one key; as many as a replica set can have */
+constexpr int RF_COPIES_MAX = 1024;
+/* one copy of a key carries a sixteenth of a member's mean load */
+constexpr int RF_COPIES_PER_MEMBER = 16;
+/* fewer lookups of a key can be chance, whatever they cost */
+constexpr int RF_LOOKUPS_PER_COPY = 6;
 
 typedef int32_t rf_ints __attribute__((vector_size(16)));
 typedef float rf_floats __attribute__((vector_size(16)));
@@ -75,7 +76,8 @@ float rf_spreader_decay(struct rf_spreader *spreader, uint64_t now_ns);
 static inline struct rf_counter_set *rf_spreader_count(struct rf_spreader *spreader, uint64_t hash,
                                                        float cost, int32_t *ret_way)
 {
-    enum { WAY_BITS = 3, OTHER_KEY = 4 };
+    constexpr int WAY_BITS = 3;
+    constexpr int OTHER_KEY = 4;
     const rf_ints ways = {0, 1, 2, 3};
     const rf_floats ones = {1, 1, 1, 1};
     const uint64_t mixed = (hash ^ hash >> 32) * 0x9e3779b97f4a7c15; /* a hash may have 32 bits */

@@ -7,7 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { TIMEOUT_MS = 200, POISON = 0xdb };
+constexpr int TIMEOUT_MS = 200;
+constexpr int POISON = 0xdb;
 
 [[noreturn]] void rf_assert_failed(const char *condition, const char *file, int line)
 {

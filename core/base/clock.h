@@ -27,11 +27,9 @@ uint64_t rf_clock_wall_ns(void);
 /* The processor time that the calling thread has used. Cost: a system call. */
 uint64_t rf_clock_thread_ns(void);
 
-enum {
-    RF_PACE_PERIOD = 5,    /* paced work takes one part in this many of the time */
-    RF_PACE_BURST_MS = 25, /* idle time that is credited to later work */
-    RF_PACE_PAUSE_MS_MAX = 1000,
-};
+constexpr int RF_PACE_PERIOD = 5;    /* paced work takes one part in this many of the time */
+constexpr int RF_PACE_BURST_MS = 25; /* idle time that is credited to later work */
+constexpr int RF_PACE_PAUSE_MS_MAX = 1000;
 
 /*
  * Paces repeated work by its cost, with the generic cell rate algorithm. `ready_ns` is the previous
@@ -51,7 +49,7 @@ int rf_timeout_ms(uint64_t deadline_ns, uint64_t now_ns);
 
 struct timespec rf_clock_timespec(uint64_t ns);
 
-enum { RF_TIME_TEXT_SIZE = 32 };
+constexpr int RF_TIME_TEXT_SIZE = 32;
 
 /* Formats a Unix time in milliseconds as in RFC 3339: "2026-01-31T23:59:59.123Z". Times after the
  * year 9999 are clamped. Returns `text`. */

@@ -15,7 +15,7 @@ static const struct unit {
     uint64_t ns;
 } units[] = {{"h", 3600 * RF_S}, {"m", 60 * RF_S}, {"s", RF_S}, {"ms", RF_MS}, {"us", 1000}};
 
-enum { UNITS_COUNT = sizeof(units) / sizeof(units[0]) };
+constexpr int UNITS_COUNT = sizeof(units) / sizeof(units[0]);
 
 static const struct unit *find_unit(const char *text)
 {

@@ -8,7 +8,7 @@
 
 #include "core/base/error.h"
 
-enum { RF_DURATION_TEXT_SIZE = 24 };
+constexpr int RF_DURATION_TEXT_SIZE = 24;
 
 /*
  * Parses one or more decimal numbers, each followed by a unit: us, ms, s, m or h. Only "0" needs no

@@ -14,21 +14,19 @@
 #define RF_PRINTF(format_index, first_index) \
     __attribute__((format(printf, format_index, first_index)))
 
-enum {
-    RF_EMALFORMED = -5000,   /* protocol violation */
-    RF_EMORE = -5001,        /* incomplete message: more input is needed */
-    RF_EVERSION = -5002,     /* unsupported protocol version */
-    RF_ELIMIT = -5003,       /* a limit was reached; the message names it */
-    RF_EAUTH = -5004,        /* a missing or wrong token, or no key decrypts the message */
-    RF_ENOTFOUND = -5005,    /* no such group, or it has no members */
-    RF_EUNAVAILABLE = -5006, /* no registry is reachable and synchronized */
-    RF_EUNSUPPORTED = -5007, /* the peer does not support the operation */
-    RF_EDIGEST = -5008,      /* the members received do not match the digest */
-    RF_EDENIED = -5009,      /* a registry's refusal; unlike -EACCES, never a local error */
-    RF_ETLS = -5010,         /* the peer could not be verified, or does not speak TLS */
-};
+constexpr int RF_EMALFORMED = -5000; /* protocol violation */
+constexpr int RF_EMORE = -5001;      /* incomplete message: more input is needed */
+constexpr int RF_EVERSION = -5002;   /* unsupported protocol version */
+constexpr int RF_ELIMIT = -5003;     /* a limit was reached; the message names it */
+constexpr int RF_EAUTH = -5004;      /* a missing or wrong token, or no key decrypts the message */
+constexpr int RF_ENOTFOUND = -5005;  /* no such group, or it has no members */
+constexpr int RF_EUNAVAILABLE = -5006; /* no registry is reachable and synchronized */
+constexpr int RF_EUNSUPPORTED = -5007; /* the peer does not support the operation */
+constexpr int RF_EDIGEST = -5008;      /* the members received do not match the digest */
+constexpr int RF_EDENIED = -5009; /* a registry's refusal; unlike -EACCES, never a local error */
+constexpr int RF_ETLS = -5010;    /* the peer could not be verified, or does not speak TLS */
 
-enum { RF_ERROR_TEXT_SIZE = 256 };
+constexpr int RF_ERROR_TEXT_SIZE = 256;
 
 struct rf_error {
     int code;                      /* 0: no error */

@@ -6,7 +6,7 @@
 #include "core/base/assert.h"
 #include "core/base/heap.h"
 
-enum { BUCKETS_MIN = 16 };
+constexpr int BUCKETS_MIN = 16;
 
 static struct rf_hash_table_link **bucket_of(const struct rf_hash_table *table, uint64_t hash)
 {

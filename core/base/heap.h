@@ -13,7 +13,7 @@
 
 #include "core/base/clock.h"
 
-enum { RF_HEAP_LARGE_SIZE = 1024 * 1024 }; /* a block of more bytes is large */
+constexpr int RF_HEAP_LARGE_SIZE = 1024 * 1024; /* a block of more bytes is large */
 
 /* The symbol is weak because libregfast, sanitizer builds and tests use another allocator. */
 __attribute__((weak, visibility("default"))) void mi_collect(bool force);

@@ -7,7 +7,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
-enum { LINE_SIZE = 1024 }; /* longer lines are truncated; a 255-byte name and address fit */
+constexpr int LINE_SIZE = 1024; /* longer lines are truncated; a 255-byte name and address fit */
 
 static const char *const level_names[] = {"error", "warn", "info", "debug"};
 

@@ -125,7 +125,7 @@ bool rf_text_is_padded(const char *text)
     return is_blank;
 }
 
-enum { ESCAPE_SIZE = 4 }; /* \xNN */
+constexpr int ESCAPE_SIZE = 4; /* \xNN */
 
 /*
  * Writes the character at *text, or the escape of its first byte, to `into`, which holds

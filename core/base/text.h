@@ -7,9 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum {
-    RF_QUOTE_SIZE = 64, /* long enough to recognize a string; three fit in an error message */
-};
+/* long enough to recognize a string; three fit in an error message */
+constexpr int RF_QUOTE_SIZE = 64;
 
 /* Whether `text` has no ASCII control characters (below 0x20, and 0x7f). */
 bool rf_text_is_clean(const char *text);

@@ -22,7 +22,7 @@ int rf_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *context)
 
 void rf_thread_each(void *(*run)(void *item), void *items, size_t count, size_t size)
 {
-    enum { AT_ONCE = 64 }; /* bounds the memory for stacks */
+    constexpr int AT_ONCE = 64; /* bounds the memory for stacks */
     pthread_t threads[AT_ONCE];
     bool has_thread[AT_ONCE];
     for (size_t first = 0; first < count; first += AT_ONCE) {

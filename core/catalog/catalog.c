@@ -18,10 +18,8 @@ static_assert(offsetof(struct rf_group_block, group) == 0, "rf_group_block_of ca
 static_assert(offsetof(struct rf_group, name) == 0 && offsetof(struct rf_member, id) == 0,
               "the keys of trees");
 
-enum {
-    TABLE_RETRY_MS = 250,   /* between requests for a table that the budget may refuse */
-    CACHED_GROUPS_MAX = 64, /* so few groups stay in the CPU cache without prefetching */
-};
+constexpr int TABLE_RETRY_MS = 250;   /* between requests for a table that the budget may refuse */
+constexpr int CACHED_GROUPS_MAX = 64; /* so few groups stay in the CPU cache without prefetching */
 
 /* ---- records ---- */
 

@@ -45,22 +45,20 @@
 /* For trees whose items are records (core/value/record.h). */
 extern const struct rf_tree_owner rf_record_owner;
 
-enum {
-    /* Limits for new leases. The members include left and failed ones. */
-    RF_GROUPS_MAX = 65536,
-    RF_MEMBERS_MAX = 2097152,
-    /* Tombstones per group. They all fit one page of the binary protocol. A watcher that has
-     * missed more removals gets a snapshot. */
-    RF_TOMBSTONES_MAX = 128,
+/* Limits for new leases. The members include left and failed ones. */
+constexpr int RF_GROUPS_MAX = 65536;
+constexpr int RF_MEMBERS_MAX = 2097152;
+/* Tombstones per group. They all fit one page of the binary protocol. A watcher that has
+ * missed more removals gets a snapshot. */
+constexpr int RF_TOMBSTONES_MAX = 128;
 
-    /* Slots per page of rf_group.slots and .owners. A change copies one page, of 5 KiB. */
-    RF_GROUP_PAGE_SLOTS = RF_WIRE_SHORT_PAGE_COUNT,
+/* Slots per page of rf_group.slots and .owners. A change copies one page, of 5 KiB. */
+constexpr int RF_GROUP_PAGE_SLOTS = RF_WIRE_SHORT_PAGE_COUNT;
 
-    RF_GROUP_WITHOUT_MAX = 8,     /* cached results of rf_group_without per group */
-    RF_CATALOG_SHARDS = 64,       /* parts of the name index; a change copies one */
-    RF_RING_USE_MS = 100,         /* the resolution of rf_group.used_ns */
-    RF_LOOKUPS_PER_SAMPLE = 1024, /* see rf_group_count_lookups */
-};
+constexpr int RF_GROUP_WITHOUT_MAX = 8;     /* cached results of rf_group_without per group */
+constexpr int RF_CATALOG_SHARDS = 64;       /* parts of the name index; a change copies one */
+constexpr int RF_RING_USE_MS = 100;         /* the resolution of rf_group.used_ns */
+constexpr int RF_LOOKUPS_PER_SAMPLE = 1024; /* see rf_group_count_lookups */
 
 /* Records that a member was removed or omitted (rf_group.omitted_count). It may have been added
  * again since. */
@@ -288,7 +286,7 @@ struct rf_catalog {
 const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const void *name,
                                         size_t name_size);
 
-enum { RF_CATALOG_BATCH_MAX = 64 };
+constexpr int RF_CATALOG_BATCH_MAX = 64;
 
 /*
  * Like rf_catalog_group for up to RF_CATALOG_BATCH_MAX names, whose cache misses it overlaps. An
@@ -556,7 +554,7 @@ const struct rf_group *rf_group_oldest_for_lookups(const struct rf_group *group)
  * false for NULL. */
 bool rf_group_is_deferred(const struct rf_group *group);
 
-enum { RF_SHOW_WAIT_MS = 500 }; /* only a very large ring takes longer to build */
+constexpr int RF_SHOW_WAIT_MS = 500; /* only a very large ring takes longer to build */
 
 /* The state of a caller that polls rf_catalog_shows for one change of a group. */
 struct rf_ring_wait {

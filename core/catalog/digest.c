@@ -8,10 +8,8 @@
 #include "core/value/meta.h"
 #include "core/value/pins.h"
 
-enum {
-    FIELD_SIZE_MAX = 1 + RF_NAME_SIZE_MAX,
-    MEMBER_SIZE_MAX = 5 * FIELD_SIZE_MAX + 4,
-};
+constexpr int FIELD_SIZE_MAX = 1 + RF_NAME_SIZE_MAX;
+constexpr int MEMBER_SIZE_MAX = 5 * FIELD_SIZE_MAX + 4;
 
 /* The length prefix makes the encoding unambiguous. */
 static uint8_t *put_text(uint8_t *at, const char *text)

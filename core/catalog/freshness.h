@@ -22,10 +22,11 @@ enum rf_cluster_state {
     RF_CLUSTER_UNAVAILABLE, /* knows too little to answer lookups */
 };
 
-enum { RF_FRESHNESS_STATES_COUNT = RF_CLUSTER_UNAVAILABLE + 1 };
+constexpr int RF_FRESHNESS_STATES_COUNT = RF_CLUSTER_UNAVAILABLE + 1;
 
 /* The range of a group's waiting time, in seconds. */
-enum { RF_WAIT_S_MIN = 3, RF_WAIT_S_MAX = 60 };
+constexpr int RF_WAIT_S_MIN = 3;
+constexpr int RF_WAIT_S_MAX = 60;
 
 /* `current_s`, `alone_s`, `is_unavailable` and `resumed_waits` describe the registry itself and the
  * groups of gossip and leases. rf_catalog_state (catalog.h) gives the final state of any group. */

@@ -17,10 +17,9 @@
 #include "core/ring/arcs.h"
 #include "core/ring/build.h"
 
-enum {
-    NO_SLOT = RF_RING_SLOTS_MAX + 1, /* the value in `in_ring` of a member without points */
-    TREE_ITEM_SIZE = 36,             /* bytes, in half-full nodes */
-};
+/* the value in `in_ring` of a member without points */
+constexpr int NO_SLOT = RF_RING_SLOTS_MAX + 1;
+constexpr int TREE_ITEM_SIZE = 36; /* bytes, in half-full nodes */
 
 struct rf_shared_ring {
     struct rf_ring *ring;

@@ -11,7 +11,7 @@
 
 #include "core/base/slice.h"
 
-enum { RF_JOURNAL_ENTRIES = 128 };
+constexpr int RF_JOURNAL_ENTRIES = 128;
 
 struct rf_journal {
     uint64_t count;                      /* entries ever added; the latest ones are kept */

@@ -9,7 +9,7 @@
 #include "core/value/meta.h"
 #include "core/value/source.h"
 
-enum { KEY_SIZE = 2 * (RF_NAME_SIZE_MAX + 1) + 4 };
+constexpr int KEY_SIZE = 2 * (RF_NAME_SIZE_MAX + 1) + 4;
 
 /* The names of a mark are printable, so the tab sorts before all of their characters. */
 static void format_key(const struct rf_mark *mark, bool is_fenced, char key[KEY_SIZE])

@@ -77,7 +77,7 @@ bool rf_member_table_update_panic(struct rf_member_table *table,
  * to RF_PANIC_THRESHOLD_MAX. The next rf_member_table_update_panic applies it. Returns whether it
  * changed. Cost: O(groups) if it did.
  */
-enum { RF_PANIC_THRESHOLD_MAX = 100 };
+constexpr int RF_PANIC_THRESHOLD_MAX = 100;
 bool rf_member_table_set_panic_threshold(struct rf_member_table *table, unsigned percent);
 
 /* Sets the freshness of future catalogs (initially current). Returns whether it changed. A group
@@ -246,7 +246,7 @@ void rf_member_table_step(struct rf_member_table *table, const char *name);
  * for which its job is then queued behind other builds. It stays overdue until its changes are
  * committed, and that job has ended.
  */
-enum { RF_OVERDUE_MS = 5000 };
+constexpr int RF_OVERDUE_MS = 5000;
 void rf_member_table_begin_round(struct rf_member_table *table, uint64_t work_max, uint64_t now_ns);
 
 /* Whether the last commit has deferred a group. If so, begin a round and commit again at once. */
@@ -290,7 +290,7 @@ bool rf_member_table_is_lagging(const struct rf_member_table *table);
  */
 struct rf_ring_job;
 
-enum { RF_RING_JOBS_MAX = 5 };
+constexpr int RF_RING_JOBS_MAX = 5;
 
 struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now_ns);
 void rf_ring_job_run(struct rf_ring_job *job);

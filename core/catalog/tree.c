@@ -9,10 +9,9 @@
 #include "core/base/assert.h"
 #include "core/base/search.h"
 
-enum {
-    FANOUT = 30,     /* a full node fits an allocation of 512 bytes */
-    MERGED_MAX = 22, /* neighbors with so few slots are merged; more would soon be split again */
-};
+constexpr int FANOUT = 30; /* a full node fits an allocation of 512 bytes */
+/* neighbors with so few slots are merged; more would soon be split again */
+constexpr int MERGED_MAX = 22;
 
 /* A node. It is never empty. */
 struct rf_tree {

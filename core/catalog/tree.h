@@ -20,7 +20,7 @@
 #include "core/base/error.h"
 #include "core/base/slice.h"
 
-enum { RF_TREE_HEIGHT_MAX = 12 }; /* each level takes 8 times more insertions, at least */
+constexpr int RF_TREE_HEIGHT_MAX = 12; /* each level takes 8 times more insertions, at least */
 
 struct rf_tree;
 

@@ -10,7 +10,9 @@
 
 #include "core/base/text.h"
 
-enum { IPV4_SIZE = 4, IPV6_SIZE = 16, PORT_MAX = 65535 };
+constexpr int IPV4_SIZE = 4;
+constexpr int IPV6_SIZE = 16;
+constexpr int PORT_MAX = 65535;
 
 static const uint8_t mapped_prefix[12] = {[10] = 0xff, [11] = 0xff}; /* RFC 4291, 2.5.5.2 */
 
@@ -369,7 +371,8 @@ bool rf_host_is_local_ip(const char *host)
 
 bool rf_host_is_name(const char *host)
 {
-    enum { LABEL_SIZE_MAX = 63, NAME_SIZE_MAX = 253 /* without the final dot */ };
+    constexpr int LABEL_SIZE_MAX = 63;
+    constexpr int NAME_SIZE_MAX = 253; /* without the final dot */
     const char *at = host;
     size_t size;
     do {

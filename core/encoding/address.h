@@ -13,11 +13,9 @@
 
 #include "core/base/error.h"
 
-enum {
-    RF_HOST_SIZE_MAX = 255,                        /* longest DNS name */
-    RF_ADDRESS_TEXT_SIZE = 46 + 10,                /* INET6_ADDRSTRLEN, brackets, colon, port */
-    RF_HOST_PORT_TEXT_SIZE = RF_HOST_SIZE_MAX + 9, /* brackets, colon, port, NUL */
-};
+constexpr int RF_HOST_SIZE_MAX = 255;         /* longest DNS name */
+constexpr int RF_ADDRESS_TEXT_SIZE = 46 + 10; /* INET6_ADDRSTRLEN, brackets, colon, port */
+constexpr int RF_HOST_PORT_TEXT_SIZE = RF_HOST_SIZE_MAX + 9; /* brackets, colon, port, NUL */
 
 struct rf_address {
     uint8_t ip[16];

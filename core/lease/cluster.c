@@ -24,7 +24,7 @@
 #define WARM_UP_NS (RF_LEASES_INCOMPLETE_S * RF_S)
 
 /* Workers rely on a confirmation for at most this long, so they stop soon if the table does. */
-enum { CONFIRMATION_MS = 500 };
+constexpr int CONFIRMATION_MS = 500;
 
 static void mark_checked(struct rf_leases *leases)
 {

@@ -8,17 +8,15 @@
 #include "core/lease/hosts.h"
 #include "core/lease/private.h"
 
-enum {
-    /* Beyond this, the witnesses cannot be probed each second, so all groups have an outage. */
-    OUTAGE_SUSPECTS = RF_HOSTS_ROUTINE_MAX * RF_HOSTS_ROUNDS_PER_S,
-    /* The renewals of all members are inspected in five rounds, unless there are too many. */
-    INSPECTION_ROUNDS = 5,
-    INSPECTED_MAX = 2048, /* in one round */
+/* Beyond this, the witnesses cannot be probed each second, so all groups have an outage. */
+constexpr int OUTAGE_SUSPECTS = RF_HOSTS_ROUTINE_MAX * RF_HOSTS_ROUNDS_PER_S;
+/* The renewals of all members are inspected in five rounds, unless there are too many. */
+constexpr int INSPECTION_ROUNDS = 5;
+constexpr int INSPECTED_MAX = 2048; /* in one round */
 
-    OVERDUE_MS = 500,
-    /* A member whose registry has failed has renewed at another within this time. */
-    FAILOVER_MS = 8000,
-};
+constexpr int OVERDUE_MS = 500;
+/* A member whose registry has failed has renewed at another within this time. */
+constexpr int FAILOVER_MS = 8000;
 
 static bool is_within(const struct rf_leases *leases, uint64_t then_ns, uint64_t age_ms)
 {

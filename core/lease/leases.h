@@ -37,43 +37,43 @@
 #include "core/value/mark.h"
 #include "core/value/renewals.h"
 
-enum {
-    RF_LEASES_TICK_MS = 100,
-    RF_LEASES_HEARTBEAT_MS = 500,
-    /* If a peer's last direct heartbeat is this old, the other peers are asked to relay its lease
-     * table. */
-    RF_LEASES_OVERDUE_MS = 750,
-    RF_LEASES_SILENCE_MS = 3000, /* a registry counts as heard this long after a heartbeat */
-    RF_LEASES_DEPARTED_S = 60,   /* a member stays listed for this long after its lease ended */
-    /* For this time after a restart, the registry may lack entire groups, because their members may
-     * not have renewed their leases yet. This time equals the default TTL. */
-    RF_LEASES_INCOMPLETE_S = 30,
-    /* A peer's catalog counts as different once its digest (a hash of all rings) has differed from
-     * the local digest for this time. Normally a change reaches all connected registries sooner. */
-    RF_LEASES_DIFFERING_S = 5,
-    RF_LEASES_STREAMS_MAX = 64,
-    /* The maximum number of registries. It is about half of RF_LEASES_STREAMS_MAX, because a peer
-     * can have two streams while it reconnects. */
-    RF_LEASES_SIZE_MAX = 31,
-    /* The size of `left_runs` in struct rf_lease_size. It must be at least the number of registries
-     * that shut down within RF_LEASES_SILENCE_MS, or a shutdown could lower the cluster size
-     * twice. */
-    RF_LEASES_LEFT_RUNS_MAX = 8,
-    /* The maximum number of tables for which a heartbeat has arrived. Beyond it, the table with the
-     * oldest heartbeat is dropped. */
-    RF_LEASES_RUNS_MAX = 224,
-    RF_LEASES_MESSAGE_SIZE_MAX = 128 * 1024,
-    /* The next three limits bound the memory that clients can use. They apply to the local table,
-     * not to the copies of other tables. RF_LEASES_RECORDS_MAX allows two records for each member
-     * that a catalog can hold. */
-    RF_LEASES_RECORDS_MAX = 4 * 1024 * 1024,
-    /* With this many tombstones, a DELETE of a member that is not registered fails. A DELETE of a
-     * registered member is exempt. */
-    RF_LEASES_TOMBSTONES_MAX = 65536,
-    /* Once the local table has this many records of one token for one member, its new instances
-     * and its DELETEs of unknown instances fail. */
-    RF_LEASES_MEMBER_RECORDS_MAX = 256,
-};
+constexpr int RF_LEASES_TICK_MS = 100;
+constexpr int RF_LEASES_HEARTBEAT_MS = 500;
+/* If a peer's last direct heartbeat is this old, the other peers are asked to relay its lease
+ * table. */
+constexpr int RF_LEASES_OVERDUE_MS = 750;
+/* a registry counts as heard this long after a heartbeat */
+constexpr int RF_LEASES_SILENCE_MS = 3000;
+/* a member stays listed for this long after its lease ended */
+constexpr int RF_LEASES_DEPARTED_S = 60;
+/* For this time after a restart, the registry may lack entire groups, because their members may
+ * not have renewed their leases yet. This time equals the default TTL. */
+constexpr int RF_LEASES_INCOMPLETE_S = 30;
+/* A peer's catalog counts as different once its digest (a hash of all rings) has differed from
+ * the local digest for this time. Normally a change reaches all connected registries sooner. */
+constexpr int RF_LEASES_DIFFERING_S = 5;
+constexpr int RF_LEASES_STREAMS_MAX = 64;
+/* The maximum number of registries. It is about half of RF_LEASES_STREAMS_MAX, because a peer
+ * can have two streams while it reconnects. */
+constexpr int RF_LEASES_SIZE_MAX = 31;
+/* The size of `left_runs` in struct rf_lease_size. It must be at least the number of registries
+ * that shut down within RF_LEASES_SILENCE_MS, or a shutdown could lower the cluster size
+ * twice. */
+constexpr int RF_LEASES_LEFT_RUNS_MAX = 8;
+/* The maximum number of tables for which a heartbeat has arrived. Beyond it, the table with the
+ * oldest heartbeat is dropped. */
+constexpr int RF_LEASES_RUNS_MAX = 224;
+constexpr int RF_LEASES_MESSAGE_SIZE_MAX = 128 * 1024;
+/* The next three limits bound the memory that clients can use. They apply to the local table,
+ * not to the copies of other tables. RF_LEASES_RECORDS_MAX allows two records for each member
+ * that a catalog can hold. */
+constexpr int RF_LEASES_RECORDS_MAX = 4 * 1024 * 1024;
+/* With this many tombstones, a DELETE of a member that is not registered fails. A DELETE of a
+ * registered member is exempt. */
+constexpr int RF_LEASES_TOMBSTONES_MAX = 65536;
+/* Once the local table has this many records of one token for one member, its new instances
+ * and its DELETEs of unknown instances fail. */
+constexpr int RF_LEASES_MEMBER_RECORDS_MAX = 256;
 
 struct rf_lease_time {
     uint64_t now_ns;  /* monotonic; it keeps counting while the machine is suspended */
@@ -211,7 +211,7 @@ struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
 /* Whether the access token with this name may no longer write to `group`. */
 typedef bool rf_leases_is_revoked(void *context, const char *token, const char *group);
 
-enum { RF_REVOKE_SLICE_COUNT = 512 };
+constexpr int RF_REVOKE_SLICE_COUNT = 512;
 
 /* Ends each lease, and undoes each deletion, that has an access token for which `is_revoked`
  * returns true. A peer with a recent heartbeat revokes its records itself, so those are revoked

@@ -12,9 +12,10 @@
 
 #include "core/lease/leases.h"
 
-enum { RF_MARK_TOMBSTONES_MAX = 50000 }; /* beyond this, the oldest tombstones are purged early */
+/* beyond this, the oldest tombstones are purged early */
+constexpr int RF_MARK_TOMBSTONES_MAX = 50000;
 
-enum { RF_MARK_NAME_SIZE = 1 + RF_NAME_SIZE_MAX + 1 };
+constexpr int RF_MARK_NAME_SIZE = 1 + RF_NAME_SIZE_MAX + 1;
 
 /* The name that identifies a valid mark within its group. Returns `name`. */
 const char *rf_mark_format_name(const struct rf_mark *mark, char name[RF_MARK_NAME_SIZE]);

@@ -35,13 +35,12 @@
 /* How long a peer's backlog is remembered. It spans a stream that times out and is opened again. */
 #define RF_LEASES_BACKLOG_NS (10 * RF_S)
 
-enum {
-    /* A table is created when a peer mentions its run, which can be before the run's first
-     * heartbeat arrives. The 32 extra slots hold such tables, so that they do not evict tables that
-     * have a heartbeat. */
-    RF_LEASE_TABLES_MAX = RF_LEASES_RUNS_MAX + 32,
-    RF_LEASE_TIMER_SLOTS = 1024, /* each slot of the timing wheel covers RF_LEASES_TICK_MS */
-};
+/* A table is created when a peer mentions its run, which can be before the run's first
+ * heartbeat arrives. The 32 extra slots hold such tables, so that they do not evict tables that
+ * have a heartbeat. */
+constexpr int RF_LEASE_TABLES_MAX = RF_LEASES_RUNS_MAX + 32;
+/* each slot of the timing wheel covers RF_LEASES_TICK_MS */
+constexpr int RF_LEASE_TIMER_SLOTS = 1024;
 
 /* These values are sent to peers. */
 enum rf_lease_kind : uint8_t {

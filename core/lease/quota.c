@@ -9,7 +9,7 @@
 
 /* An access token may have at most 2 * quota.members + DEPARTED_ALLOWANCE departed members. Those
  * are members whose lease has ended but that are still listed. */
-enum { DEPARTED_ALLOWANCE = 1000 };
+constexpr int DEPARTED_ALLOWANCE = 1000;
 
 struct rf_lease_account {
     struct rf_map_key key;

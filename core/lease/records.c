@@ -17,10 +17,10 @@
 /* A table that is not fully copied yet is retained for this time after a peer mentioned it.
  * Dropping the table would lose its `cursors`, which record how much of the table each peer has. An
  * empty table is retained for this time after its registry's last heartbeat has timed out. */
-enum { TABLE_KEEP_S = 10 };
+constexpr int TABLE_KEEP_S = 10;
 
 /* Instances share the slots of refusals, so a dead one can profit from those of another. */
-enum { DEFERRED_S_MAX = 15 * 60 };
+constexpr int DEFERRED_S_MAX = 15 * 60;
 
 uint64_t rf_lease_stamp(struct rf_leases *leases)
 {
@@ -484,7 +484,7 @@ void rf_lease_put_crash(struct rf_leases *leases, const struct rf_lease_record *
 
 /* A peer that is still heard this long after a revocation has either applied it, or has reasons
  * not to: it may have had a token's new secret first, and its leases may use that. */
-enum { REVOCATION_S = 60 };
+constexpr int REVOCATION_S = 60;
 
 /* Revokes a record, and the earlier ones of its token, by writing a tombstone. Merely ending a
  * lease would not be enough: a stale registry keeps listing members whose lease has expired, and

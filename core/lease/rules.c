@@ -12,7 +12,7 @@
 
 /* A tombstone (the record of a DELETE) is retained for this extra time, so that it also rejects a
  * PUT that was still in transit during the DELETE. */
-enum { TOMBSTONE_MARGIN_S = 60 };
+constexpr int TOMBSTONE_MARGIN_S = 60;
 
 /* A smaller instance number is a counter, and not a Unix time in milliseconds. */
 #define START_MS_MIN UINT64_C(1000000000000)

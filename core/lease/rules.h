@@ -102,10 +102,8 @@ void rf_lease_add_check(struct rf_member *member, const struct rf_lease_check_re
  * late, their path to the registries has probably failed, and their groups are "silent". An expiry
  * in a silent group starts a "hold", during which expired members stay listed. */
 
-enum {
-    RF_LEASE_SILENT_HOSTS_MIN = 3, /* one or two hosts can plausibly fail together */
-    RF_LEASE_HOLD_S_MAX = 15 * 60,
-};
+constexpr int RF_LEASE_SILENT_HOSTS_MIN = 3; /* one or two hosts can plausibly fail together */
+constexpr int RF_LEASE_HOLD_S_MAX = 15 * 60;
 
 /* Counts leased members, or a sample of them, and how many of those are late. */
 struct rf_lease_lateness {
@@ -145,15 +143,14 @@ int rf_lease_fail_tombstones(const struct rf_lease_request *request, struct rf_e
 
 /* The cluster has RF_MARKS_MAX places for each kind of mark (core/value/mark.h). The last free
  * places are rationed, so that one group cannot take them all. */
-enum {
-    /* A group gets no further mark once it has this many for each place that is still free. */
-    RF_MARKS_PER_FREE_PLACE = 4,
-    /* Below this number of marks in the cluster, no group can have reached that share. */
-    RF_MARKS_UNSHARED_MAX = RF_MARKS_MAX / (RF_MARKS_PER_FREE_PLACE + 1) * RF_MARKS_PER_FREE_PLACE,
-    /* This many last places are only for listed members, because a token's grant for a prefix
-     * covers any number of groups that do not exist. */
-    RF_MARKS_RESERVED = 1000,
-};
+/* A group gets no further mark once it has this many for each place that is still free. */
+constexpr int RF_MARKS_PER_FREE_PLACE = 4;
+/* Below this number of marks in the cluster, no group can have reached that share. */
+constexpr int RF_MARKS_UNSHARED_MAX =
+    RF_MARKS_MAX / (RF_MARKS_PER_FREE_PLACE + 1) * RF_MARKS_PER_FREE_PLACE;
+/* This many last places are only for listed members, because a token's grant for a prefix
+ * covers any number of groups that do not exist. */
+constexpr int RF_MARKS_RESERVED = 1000;
 
 /* Checks the limits for a mark that does not replace an existing one. `kind_count` and
  * `group_count` are the numbers of marks of its kind in the cluster and in its group. `is_listed`

@@ -19,17 +19,15 @@
 #include "core/lease/private.h"
 #include "core/lease/request.h"
 
-enum {
-    BATCH_RECORDS_MAX = 256,
-    /* No more records are added to a message once its records take this many bytes. The last record
-     * may exceed the limit by a few KiB. */
-    BATCH_SIZE = RF_LEASES_MESSAGE_SIZE_MAX / 2,
-    /* This many marks fit in one message, because each takes less than 2 KiB. */
-    BATCH_MARKS_MAX = 64,
-    /* A peer sends each tombstone or ended record with the time until it is purged. That time is
-     * capped at this value, which is more than a correct peer ever sends (rf_lease_tombstone_s). */
-    REMAINING_MS_MAX = 3 * RF_LEASE_TTL_S_MAX * 1000,
-};
+constexpr int BATCH_RECORDS_MAX = 256;
+/* No more records are added to a message once its records take this many bytes. The last record
+ * may exceed the limit by a few KiB. */
+constexpr int BATCH_SIZE = RF_LEASES_MESSAGE_SIZE_MAX / 2;
+/* This many marks fit in one message, because each takes less than 2 KiB. */
+constexpr int BATCH_MARKS_MAX = 64;
+/* A peer sends each tombstone or ended record with the time until it is purged. That time is
+ * capped at this value, which is more than a correct peer ever sends (rf_lease_tombstone_s). */
+constexpr int REMAINING_MS_MAX = 3 * RF_LEASE_TTL_S_MAX * 1000;
 
 int rf_leases_open(struct rf_leases *leases, const char *name, uint64_t run, struct rf_error *err)
 {

@@ -15,10 +15,8 @@
 /* The label of the groups that have no series of their own. A group of this name is one of them. */
 #define RF_OTHER_GROUPS "(other)"
 
-enum {
-    RF_METRICS_GROUPS_MAX = 1000, /* the first by name have series of their own */
-    RF_EXITS_KEPT_S = 3600,       /* after a group's last exit, its loss or its removal */
-};
+constexpr int RF_METRICS_GROUPS_MAX = 1000; /* the first by name have series of their own */
+constexpr int RF_EXITS_KEPT_S = 3600;       /* after a group's last exit, its loss or its removal */
 
 struct rf_group_exits {
     char group[RF_NAME_SIZE_MAX + 1];

@@ -18,13 +18,13 @@
 
 #include "core/metrics/counters.h"
 
-enum {
-    RF_HISTOGRAM_SUBBITS = 7,     /* 2^7 buckets for each power of two */
-    RF_HISTOGRAM_RANGE_BITS = 36, /* buckets end at 2^36 ns, 69 s: longer than any timeout */
-    RF_HISTOGRAM_BUCKETS_COUNT = (RF_HISTOGRAM_RANGE_BITS - RF_HISTOGRAM_SUBBITS + 1)
-                                 << RF_HISTOGRAM_SUBBITS,
-    RF_HISTOGRAM_PPM = 1000 * 1000, /* quantiles are in millionths: 999900 is the 99.99th */
-};
+constexpr int RF_HISTOGRAM_SUBBITS = 7; /* 2^7 buckets for each power of two */
+/* buckets end at 2^36 ns, 69 s: longer than any timeout */
+constexpr int RF_HISTOGRAM_RANGE_BITS = 36;
+constexpr int RF_HISTOGRAM_BUCKETS_COUNT = (RF_HISTOGRAM_RANGE_BITS - RF_HISTOGRAM_SUBBITS + 1)
+                                           << RF_HISTOGRAM_SUBBITS;
+/* quantiles are in millionths: 999900 is the 99.99th */
+constexpr int RF_HISTOGRAM_PPM = 1000 * 1000;
 
 /*
  * The largest value with a bucket. Larger values go to `over_range`, and read back as the maximum.

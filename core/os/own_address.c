@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { PORT_ANY = 9 }; /* nothing is sent, but some kernels reject port 0 */
+constexpr int PORT_ANY = 9; /* nothing is sent, but some kernels reject port 0 */
 
 /* Documentation addresses (RFC 5737, RFC 3849), which only the default route matches. */
 static const struct rf_address remote_addresses[] = {

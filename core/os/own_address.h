@@ -28,7 +28,7 @@ enum rf_own_source rf_own_address(const struct rf_address *peer, bool ipv4_only,
  * Lists the addresses that other hosts can use, with port 0: those of the default routes, and then
  * those of the interfaces, with IPv4 first. Returns their number.
  */
-enum { RF_OWN_ADDRESSES_MAX = 16 };
+constexpr int RF_OWN_ADDRESSES_MAX = 16;
 size_t rf_own_addresses(struct rf_address ret_addresses[RF_OWN_ADDRESSES_MAX]);
 
 /*

@@ -11,9 +11,7 @@
 #include "core/base/error.h"
 #include "core/encoding/address.h"
 
-enum {
-    RF_LOOKUP_ADDRESSES_MAX = 8, /* per name; typical for round-robin DNS */
-};
+constexpr int RF_LOOKUP_ADDRESSES_MAX = 8; /* per name; typical for round-robin DNS */
 
 struct rf_lookup; /* private to resolver.c */
 

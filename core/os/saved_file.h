@@ -10,7 +10,8 @@
 /* Describes the error `code` in reading the file `name`, with the remedy. Returns `code`. */
 int rf_saved_file_fail_read(const char *name, int code, struct rf_error *err);
 
-enum { RF_KEPT_FILES_MAX = 3 }; /* for each name, so that repeated damage cannot fill the disk */
+/* for each name, so that repeated damage cannot fill the disk */
+constexpr int RF_KEPT_FILES_MAX = 3;
 
 /*
  * Preserves a file that is about to be replaced although it was not used in full, and logs that.

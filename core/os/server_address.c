@@ -9,7 +9,8 @@
 #include "core/os/connect.h"
 #include "core/os/own_address.h"
 
-enum { PROBE_MS = 250, CANDIDATES_MAX = 1 + RF_OWN_ADDRESSES_MAX + 2 };
+constexpr int PROBE_MS = 250;
+constexpr int CANDIDATES_MAX = 1 + RF_OWN_ADDRESSES_MAX + 2;
 
 static const struct rf_address loopbacks[] = {{.ip = {127, 0, 0, 1}, .ip_size = 4},
                                               {.ip = {[15] = 1}, .ip_size = 16}};

@@ -27,7 +27,7 @@
 void rf_text_file_free(struct rf_slice contents);
 
 /* What a line's buffer needs besides the text: a byte order mark, CR, LF and NUL. */
-enum { RF_LINE_EXTRA_SIZE = 6 };
+constexpr int RF_LINE_EXTRA_SIZE = 6;
 
 /* The caller sets the first three fields, and zeroes the others. */
 struct rf_lines {

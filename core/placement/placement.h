@@ -32,12 +32,11 @@ enum rf_placement {
     RF_PLACEMENT_HAPROXY_ADDR_PORT, /* with hash-key addr-port */
 };
 
-enum {
-    RF_PLACEMENTS_COUNT = RF_PLACEMENT_HAPROXY_ADDR_PORT + 1,
-    RF_POSITION_TEXT_SIZE = 17,
-    RF_PLACEMENT_SPEC_TEXT_SIZE = 40, /* the longest is "haproxy_addr_port:source:avalanche" */
-    RF_V2_LAYER_POINTS = 1024,        /* in a full layer, which stands for a weight of 1000 */
-};
+constexpr int RF_PLACEMENTS_COUNT = RF_PLACEMENT_HAPROXY_ADDR_PORT + 1;
+constexpr int RF_POSITION_TEXT_SIZE = 17;
+/* the longest is "haproxy_addr_port:source:avalanche" */
+constexpr int RF_PLACEMENT_SPEC_TEXT_SIZE = 40;
+constexpr int RF_V2_LAYER_POINTS = 1024; /* in a full layer, which stands for a weight of 1000 */
 
 /* The points of a weight in v2, and the layers that hold a number of points. */
 static inline uint32_t rf_v2_points_count(uint32_t weight)

@@ -17,11 +17,9 @@
 #include "core/placement/v2.h"
 #include "core/value/member.h"
 
-enum {
-    HAPROXY_WEIGHT_MAX = 256,
-    RING_HASH_SIZE_MIN = 1024, /* gRPC's defaults */
-    RING_HASH_SIZE_MAX = 4096,
-};
+constexpr int HAPROXY_WEIGHT_MAX = 256;
+constexpr int RING_HASH_SIZE_MIN = 1024; /* gRPC's defaults */
+constexpr int RING_HASH_SIZE_MAX = 4096;
 
 /* HAProxy's `balance source`, for the text of an IP address. Other keys get its default hash. */
 static uint32_t hash_source(const void *key, size_t size)

@@ -14,7 +14,9 @@
 #include <xxhash.h>
 
 /* A position consists of the sector, a 32-bit offset, and 22 bits that are set in every point. */
-enum { RF_V2_SECTORS = 1024, RF_V2_SECTOR_SHIFT = 54, RF_V2_OFFSET_SHIFT = 22 };
+constexpr int RF_V2_SECTORS = 1024;
+constexpr int RF_V2_SECTOR_SHIFT = 54;
+constexpr int RF_V2_OFFSET_SHIFT = 22;
 #define RF_V2_SECTOR_SPAN (((uint64_t)1 << RF_V2_SECTOR_SHIFT) - 1)
 
 /* The two random words of a layer, or of a sector. */

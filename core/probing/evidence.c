@@ -6,15 +6,13 @@
 
 #include "core/base/clock.h"
 
-enum {
-    WITNESSES_MAX = 32,
-    LIBRARY_INTERVAL_MS = 5000, /* the libraries renew at least this often */
-    IN_FLIGHT_MS = 1000,        /* a renewal can arrive this long after its host has failed */
+constexpr int WITNESSES_MAX = 32;
+constexpr int LIBRARY_INTERVAL_MS = 5000; /* the libraries renew at least this often */
+constexpr int IN_FLIGHT_MS = 1000; /* a renewal can arrive this long after its host has failed */
 
-    /* A witness counts as answering if its last answer is more recent than this, and as missing
-     * once it has been silent for this long. */
-    WITNESS_MS = 2000,
-};
+/* A witness counts as answering if its last answer is more recent than this, and as missing
+ * once it has been silent for this long. */
+constexpr int WITNESS_MS = 2000;
 
 static bool is_within(uint64_t now_ns, uint64_t then_ns, uint64_t age_ms)
 {

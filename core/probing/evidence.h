@@ -8,7 +8,7 @@
 #include "core/probing/hosts.h"
 
 /* Probes and votes that are older than this decide nothing. */
-enum { RF_HOST_VOTE_MS = 1500 };
+constexpr int RF_HOST_VOTE_MS = 1500;
 
 /* Records a member's latest renewal. A host that renews while it misses probes becomes unproven. */
 void rf_hosts_note_renewal(struct rf_hosts *hosts, struct rf_probed_member *probed,

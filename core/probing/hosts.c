@@ -7,14 +7,12 @@
 
 #include "core/base/grow.h"
 
-enum {
-    /* A host that is still silent this long after its verdict was due becomes unproven. */
-    PROOF_MARGIN_S = 5,
-    SUSPECT_S_MAX = 20, /* while other suspects wait for a place */
-    /* An unproven host that has missed this many probes is reported, and probed less often. */
-    UNPROVEN_MISSED = 5,
-    UNPROVEN_INTERVAL_S = 5,
-};
+/* A host that is still silent this long after its verdict was due becomes unproven. */
+constexpr int PROOF_MARGIN_S = 5;
+constexpr int SUSPECT_S_MAX = 20; /* while other suspects wait for a place */
+/* An unproven host that has missed this many probes is reported, and probed less often. */
+constexpr int UNPROVEN_MISSED = 5;
+constexpr int UNPROVEN_INTERVAL_S = 5;
 
 /* ---- the state of a host ---- */
 

@@ -20,14 +20,12 @@
 #include "core/base/map.h"
 #include "core/value/hosts.h"
 
-enum {
-    RF_HOSTS_ROUND_MS = 100,
-    RF_HOSTS_ROUNDS_PER_S = 1000 / RF_HOSTS_ROUND_MS,
-    /* The most routine probes in one round, and the most probes of all kinds. 1000 probes a second
-     * take about 3 % of a core. */
-    RF_HOSTS_ROUTINE_MAX = 100,
-    RF_HOSTS_PROBES_MAX = 2 * RF_HOSTS_ROUTINE_MAX,
-};
+constexpr int RF_HOSTS_ROUND_MS = 100;
+constexpr int RF_HOSTS_ROUNDS_PER_S = 1000 / RF_HOSTS_ROUND_MS;
+/* The most routine probes in one round, and the most probes of all kinds. 1000 probes a second
+ * take about 3 % of a core. */
+constexpr int RF_HOSTS_ROUTINE_MAX = 100;
+constexpr int RF_HOSTS_PROBES_MAX = 2 * RF_HOSTS_ROUTINE_MAX;
 
 struct rf_host_round {
     size_t count;
@@ -35,21 +33,19 @@ struct rf_host_round {
     bool has_news;                                  /* the votes must be sent to the peers */
 };
 
-enum {
-    RF_SUSPECT_PROBES_PER_S = 5,
+constexpr int RF_SUSPECT_PROBES_PER_S = 5;
 
-    /* Only this many suspects are probed faster and voted on; further ones wait for a place. They
-     * take most of the probes that are not routine. */
-    RF_SUSPECTS_MAX = 128,
+/* Only this many suspects are probed faster and voted on; further ones wait for a place. They
+ * take most of the probes that are not routine. */
+constexpr int RF_SUSPECTS_MAX = 128;
 
-    /* From this many missed probes on, a suspect gets a vote. Fewer are usual with packet loss, or
-     * with a long round trip. */
-    RF_MISSED_NOTABLE = 3,
+/* From this many missed probes on, a suspect gets a vote. Fewer are usual with packet loss, or
+ * with a long round trip. */
+constexpr int RF_MISSED_NOTABLE = 3;
 
-    /* How many intervals between a member's renewals are remembered. A PUT with a change splits one
-     * interval in two, and the third is then still whole. */
-    RF_RENEWAL_INTERVALS = 3,
-};
+/* How many intervals between a member's renewals are remembered. A PUT with a change splits one
+ * interval in two, and the third is then still whole. */
+constexpr int RF_RENEWAL_INTERVALS = 3;
 
 /* How many probes a suspect gets in `seconds`, counting those at both ends. */
 static inline uint32_t rf_probes_in(uint32_t seconds)

@@ -36,7 +36,7 @@ enum rf_standing {
     RF_STANDING_HEALTHY,
 };
 
-enum { RF_STANDINGS_COUNT = RF_STANDING_HEALTHY + 1 };
+constexpr int RF_STANDINGS_COUNT = RF_STANDING_HEALTHY + 1;
 
 /* `is_drained` says that the member has a drain mark, which has not been applied to `member`. */
 enum rf_standing rf_standing_of(const struct rf_member *member, bool is_drained);

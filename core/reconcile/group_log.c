@@ -10,7 +10,7 @@
 
 /* In the placements v2 and crc32, the weight is a number of ring points. A weight below this was
  * probably meant as a relative weight, so it causes a warning. */
-enum { POINTS_LIKELY_MIN = 10 };
+constexpr int POINTS_LIKELY_MIN = 10;
 
 /* Returns the id of a registry that runs the legacy Go implementation, or NULL. Only the registries
  * in the ring of RF_REGISTRY_GROUP are considered. */

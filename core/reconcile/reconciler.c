@@ -342,7 +342,7 @@ static int store(struct rf_reconciler *reconciler, uint8_t source,
 
 /* ---- precedence between sources ---- */
 
-enum { RANK_NONE = 2 * RF_MEMBER_SOURCES_COUNT };
+constexpr int RANK_NONE = 2 * RF_MEMBER_SOURCES_COUNT;
 
 /* If several sources report the same group and id, the member with the lowest rank is stored. */
 static int rank_of(int source, enum rf_member_state state)

@@ -25,15 +25,13 @@
 #include "core/reconcile/imports.h"
 #include "core/reconcile/source.h"
 
-enum {
-    /* The number of slots in `logged`, a direct-mapped cache of the (member, reason) pairs for
-     * which a warning was already logged. A collision only causes a warning to be logged again. */
-    RF_RECONCILER_LOGGED_COUNT = 4096,
-    /* The maximum number of log lines per minute. The cache `logged` alone does not limit them,
-     * because reasons contain text from other nodes and may all differ. A suppressed line is tried
-     * again when a source next reports the member. */
-    RF_RECONCILER_LINES_MAX = 60,
-};
+/* The number of slots in `logged`, a direct-mapped cache of the (member, reason) pairs for
+ * which a warning was already logged. A collision only causes a warning to be logged again. */
+constexpr int RF_RECONCILER_LOGGED_COUNT = 4096;
+/* The maximum number of log lines per minute. The cache `logged` alone does not limit them,
+ * because reasons contain text from other nodes and may all differ. A suppressed line is tried
+ * again when a source next reports the member. */
+constexpr int RF_RECONCILER_LINES_MAX = 60;
 
 /* X(field, metric family, label values): see core/metrics/counters.h. `history_failing` is written
  * by the thread that saves the history file, not by the reconciler thread. `members_over_quota` is
@@ -48,7 +46,7 @@ enum {
 
 RF_COUNTERS_STRUCT(rf_reconciler_counters, RF_RECONCILER_COUNTERS);
 
-enum { RF_RECONCILER_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_RECONCILER_COUNTERS) };
+constexpr int RF_RECONCILER_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_RECONCILER_COUNTERS);
 
 extern const struct rf_counter_info rf_reconciler_counters_info[RF_RECONCILER_COUNTERS_COUNT];
 

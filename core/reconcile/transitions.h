@@ -13,7 +13,7 @@
 
 /* The maximum number of log lines per minute. Warnings, registrations and other lines each have
  * this limit, so that the many lines of a deployment cannot suppress the warning about a crash. */
-enum { RF_TRANSITION_LINES_MAX = 200 };
+constexpr int RF_TRANSITION_LINES_MAX = 200;
 
 struct rf_transitions;
 

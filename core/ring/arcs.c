@@ -16,10 +16,8 @@
 #include "core/ring/points.h"
 #include "core/ring/scan.h"
 
-enum {
-    PAIRS_CAPACITY_MIN = 64,
-    CHUNK_POINTS = 256, /* hashed per batch, on the stack */
-};
+constexpr int PAIRS_CAPACITY_MIN = 64;
+constexpr int CHUNK_POINTS = 256; /* hashed per batch, on the stack */
 
 /* Moved positions by (from, to) pair, in a hash table that is at most half full. */
 struct pairs {

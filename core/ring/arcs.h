@@ -15,7 +15,7 @@
 
 #define RF_RING_POSITIONS ((unsigned __int128)1 << 64) /* the entire circle */
 
-enum { RF_RING_NO_SLOT = UINT16_MAX }; /* never a valid slot */
+constexpr int RF_RING_NO_SLOT = UINT16_MAX; /* never a valid slot */
 
 /*
  * Computes the shares of a ring if it lacks them, before other threads can see it. NULL is allowed.

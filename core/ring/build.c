@@ -16,13 +16,12 @@
 #include "core/ring/line.h"
 #include "core/ring/points.h"
 
-enum {
-    SECTOR_LINES = 1024,     /* two copies of a sector's points take 256 KiB */
-    RADIX_BITS = 9,          /* residue bits that are radix-sorted; the rest rarely matter */
-    RECORDS_AHEAD = 16,      /* prefetch distance: more than a cache line */
-    MEMORY_PAGE_SIZE = 4096, /* the smallest of all supported systems */
-    PAGE_FAULT_POINTS = 64,  /* a page fault costs about as much as visiting this many points */
-};
+constexpr int SECTOR_LINES = 1024; /* two copies of a sector's points take 256 KiB */
+constexpr int RADIX_BITS = 9;      /* residue bits that are radix-sorted; the rest rarely matter */
+constexpr int RECORDS_AHEAD = 16;  /* prefetch distance: more than a cache line */
+constexpr int MEMORY_PAGE_SIZE = 4096; /* the smallest of all supported systems */
+/* a page fault costs about as much as visiting this many points */
+constexpr int PAGE_FAULT_POINTS = 64;
 
 enum phase { COUNT_POINTS, TOUCH_RECORDS, ADD_RECORDS, WRITE_SECTORS, DONE };
 

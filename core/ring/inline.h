@@ -59,7 +59,8 @@ static inline size_t rf_ring_owner_work(const struct rf_ring *ring)
 /* Prefetches the layers that a scan reads. In long arrays, the CPU's own prefetcher takes over. */
 static inline void rf_ring_prefetch_layers(const struct rf_ring *ring, bool with_tags)
 {
-    enum { WORDS_MAX = 512, LINE_WORDS = RF_RING_LINE_SIZE / sizeof(uint32_t) };
+    constexpr int WORDS_MAX = 512;
+    constexpr int LINE_WORDS = RF_RING_LINE_SIZE / sizeof(uint32_t);
     const struct rf_ring_layers *layers = &ring->layers;
     const size_t count = (with_tags || layers->needs_tags ? 3 : 2) * rf_ring_layers_stride(layers);
     for (size_t at = 0; at < count && at < WORDS_MAX; at += LINE_WORDS) {

@@ -8,7 +8,7 @@
 #include "core/ring/points.h"
 #include "core/value/member.h"
 
-enum { CHUNK_POINTS = 1024 }; /* hashed per batch, on the stack */
+constexpr int CHUNK_POINTS = 1024; /* hashed per batch, on the stack */
 
 enum rf_placement rf_ring_placement(const struct rf_ring *ring)
 {

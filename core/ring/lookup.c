@@ -14,11 +14,9 @@
 #include <immintrin.h>
 #endif
 
-enum {
-    /* Prefetch distance in lines. Of 8 to 64, 64 was fastest on rings larger than the caches and
-     * no slower on others: prefetches beyond the L1 limit queue at the next level. */
-    BATCH_AHEAD = 64,
-};
+/* Prefetch distance in lines. Of 8 to 64, 64 was fastest on rings larger than the caches and
+ * no slower on others: prefetches beyond the L1 limit queue at the next level. */
+constexpr int BATCH_AHEAD = 64;
 
 /* ---- the forms ---- */
 

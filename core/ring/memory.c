@@ -17,13 +17,13 @@
 #include "core/value/member.h"
 #include "core/value/pins.h"
 
-enum {
-    HUGE_PAGE_SIZE = 2 * 1024 * 1024, /* on x86-64 and AArch64; elsewhere only an alignment */
-    DISCARD_SIZE_MIN = 256 * 1024,    /* a system call is cheap beside building such a ring */
-    /* A block has one spare overflow entry for this many lines: 0.2 bytes per point. They last
-     * until each line has been rewritten about twice. */
-    LINES_PER_SPARE_ENTRY = 4,
-};
+/* on x86-64 and AArch64; elsewhere only an alignment */
+constexpr int HUGE_PAGE_SIZE = 2 * 1024 * 1024;
+/* a system call is cheap beside building such a ring */
+constexpr int DISCARD_SIZE_MIN = 256 * 1024;
+/* A block has one spare overflow entry for this many lines: 0.2 bytes per point. They last
+ * until each line has been rewritten about twice. */
+constexpr int LINES_PER_SPARE_ENTRY = 4;
 
 static_assert(RF_RING_SLOTS_MAX / RF_RING_PAGE_SLOTS < RF_RING_PAGES_MAX, "all slots have a page");
 static_assert(RF_RING_PAGE_SLOTS == 64, "a page's slots are the bits of a word");

@@ -9,7 +9,7 @@
 #include "core/ring/private.h"
 
 /* The index of a layer within a chunk takes the place of the lowest bits of its distance. */
-enum { RF_RING_CHUNK_LAYERS = 256 };
+constexpr int RF_RING_CHUNK_LAYERS = 256;
 
 /*
  * Each returns the slot of the first point at or after `hash`, or -1 if two points are nearly tied

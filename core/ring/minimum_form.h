@@ -26,7 +26,7 @@
 typedef uint32_t lanes __attribute__((vector_size(4 * LANES), may_alias));
 typedef int32_t signed_lanes __attribute__((vector_size(4 * LANES)));
 
-enum { INDEX_MASK = RF_RING_CHUNK_LAYERS - 1 };
+constexpr int INDEX_MASK = RF_RING_CHUNK_LAYERS - 1;
 
 VECTOR_INLINE lanes load(const uint32_t *aligned)
 {

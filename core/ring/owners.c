@@ -15,25 +15,24 @@
 #include "core/ring/points.h"
 #include "core/ring/scan.h"
 
-enum {
-    /* Steps per wanted member before the walk first compares its cost with that of hashing. With
-     * equal weights, finding all of 1024 members takes 8 steps each. */
-    FIRST_WALK_STEPS = 16,
+/* Steps per wanted member before the walk first compares its cost with that of hashing. With
+ * equal weights, finding all of 1024 members takes 8 steps each. */
+constexpr int FIRST_WALK_STEPS = 16;
 
-    LINEAR_SEARCH_MAX = 32, /* up to this many results, duplicates are found by linear search */
-    STEPS_PER_SLOT = 2,     /* the cost of checking a slot */
-    STEPS_PER_MEMBER = 64,  /* the fixed cost of a member whose points are hashed */
-    STEPS_PER_POINT = 32,   /* the cost of hashing one point */
-    STEPS_PER_LAYER = 16,   /* in v2, replaces the costs per slot, member and point */
+/* up to this many results, duplicates are found by linear search */
+constexpr int LINEAR_SEARCH_MAX = 32;
+constexpr int STEPS_PER_SLOT = 2;    /* the cost of checking a slot */
+constexpr int STEPS_PER_MEMBER = 64; /* the fixed cost of a member whose points are hashed */
+constexpr int STEPS_PER_POINT = 32;  /* the cost of hashing one point */
+constexpr int STEPS_PER_LAYER = 16;  /* in v2, replaces the costs per slot, member and point */
 
-    /* For a v2 member with at most this many points, hashing all of them is faster than trying the
-     * sectors in order. */
-    SPARSE_POINTS = 32,
+/* For a v2 member with at most this many points, hashing all of them is faster than trying the
+ * sectors in order. */
+constexpr int SPARSE_POINTS = 32;
 
-    STEPS_PER_WORK = 2,    /* steps in the unit of cost of ring.h, which is about 5 ns */
-    CANDIDATES_MAX = 1024, /* members that one pass can locate: 16 KiB of stack */
-    CHUNK_POINTS = 256,    /* points hashed per batch, on the stack */
-};
+constexpr int STEPS_PER_WORK = 2;    /* steps in the unit of cost of ring.h, which is about 5 ns */
+constexpr int CANDIDATES_MAX = 1024; /* members that one pass can locate: 16 KiB of stack */
+constexpr int CHUNK_POINTS = 256;    /* points hashed per batch, on the stack */
 
 struct search {
     const struct rf_ring *ring;

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { INSERTION_STEPS_MAX = 32 }; /* per point; roughly where qsort becomes faster */
+constexpr int INSERTION_STEPS_MAX = 32; /* per point; roughly where qsort becomes faster */
 
 int rf_ring_point_compare(const struct rf_ring *ring, const struct rf_ring_point *a,
                           const struct rf_ring_point *b)

@@ -26,17 +26,15 @@
 #include "core/ring/ring.h"
 #include "core/value/disabled.h"
 
-enum {
-    RF_RING_LINE_SIZE = 64,   /* the cache line size of all supported CPUs */
-    RF_RING_LINE_POINTS = 15, /* points that fit in a line */
-    RF_RING_MEAN_POINTS = 8,  /* mean points per line after a build; the best of 5 to 12 */
-    RF_RING_PAGE_SLOTS = 64,  /* members per page: a change copies about 3 KiB */
-    RF_RING_LANES = 8,        /* layers in the widest vector */
+constexpr int RF_RING_LINE_SIZE = 64;   /* the cache line size of all supported CPUs */
+constexpr int RF_RING_LINE_POINTS = 15; /* points that fit in a line */
+constexpr int RF_RING_MEAN_POINTS = 8; /* mean points per line after a build; the best of 5 to 12 */
+constexpr int RF_RING_PAGE_SLOTS = 64; /* members per page: a change copies about 3 KiB */
+constexpr int RF_RING_LANES = 8;       /* layers in the widest vector */
 
-    /* Shifts a position to its bit in rf_ring_pins.filter. The filter then has 8 KiB, and with 1000
-     * pins, one in 66 of the other keys passes it. */
-    RF_RING_PIN_FILTER_SHIFT = 48,
-};
+/* Shifts a position to its bit in rf_ring_pins.filter. The filter then has 8 KiB, and with 1000
+ * pins, one in 66 of the other keys passes it. */
+constexpr int RF_RING_PIN_FILTER_SHIFT = 48;
 
 /*
  * The points in one of lines_count equal parts of the circle, sorted by hash, then by member id.
@@ -126,7 +124,8 @@ struct rf_ring_layers {
 };
 
 /* The format of a tag: see struct rf_ring_layers. */
-enum { RF_RING_TAG_SHIFT = 16, RF_RING_FIRST_MASK = RF_V2_SECTORS + 1 };
+constexpr int RF_RING_TAG_SHIFT = 16;
+constexpr int RF_RING_FIRST_MASK = RF_V2_SECTORS + 1;
 
 /* The length of each array, including its padding. */
 static inline size_t rf_ring_layers_stride(const struct rf_ring_layers *layers)
@@ -307,14 +306,12 @@ uint16_t rf_ring_scan_owner(const struct rf_ring *ring, const struct rf_ring_lay
                             uint64_t hash);
 
 /* The costs of scans with AVX2, in units of about 5 ns. */
-enum {
-    RF_RING_SCAN_WORK = 4, /* the fixed cost of a scan */
-    /* The layers that one unit pays for when a scan selects all points in a range of positions
-     * (scan.c). */
-    RF_RING_LAYERS_PER_WORK = 24,
-    /* The same when it finds only the nearest point (minimum.h), among layers without gaps. */
-    RF_RING_MINIMUM_LAYERS_PER_WORK = 32,
-};
+constexpr int RF_RING_SCAN_WORK = 4; /* the fixed cost of a scan */
+/* The layers that one unit pays for when a scan selects all points in a range of positions
+ * (scan.c). */
+constexpr int RF_RING_LAYERS_PER_WORK = 24;
+/* The same when it finds only the nearest point (minimum.h), among layers without gaps. */
+constexpr int RF_RING_MINIMUM_LAYERS_PER_WORK = 32;
 
 /* ---- pins.c ---- */
 

@@ -22,11 +22,9 @@
 #include "core/base/error.h"
 #include "core/placement/placement.h"
 
-enum {
-    RF_RING_SLOTS_MAX = 65535,             /* members per ring: a slot has 16 bits */
-    RF_RING_POINTS_MAX = 64 * 1024 * 1024, /* points per table: about 800 MB */
-    RF_RING_LAYERS_MAX = 100000,           /* layers per v2 ring: bounds a scan to some 20 us */
-};
+constexpr int RF_RING_SLOTS_MAX = 65535;             /* members per ring: a slot has 16 bits */
+constexpr int RF_RING_POINTS_MAX = 64 * 1024 * 1024; /* points per table: about 800 MB */
+constexpr int RF_RING_LAYERS_MAX = 100000; /* layers per v2 ring: bounds a scan to some 20 us */
 
 struct rf_ring;
 
@@ -200,7 +198,7 @@ size_t rf_ring_slots_count(const struct rf_ring *ring); /* slots are below this;
 size_t rf_ring_size(const struct rf_ring *ring);        /* bytes, including shared ones */
 uint64_t rf_ring_serial(const struct rf_ring *ring);    /* unique in the process; never 0 */
 
-enum { RF_RING_PAGES_MAX = 1024 }; /* members are stored in pages */
+constexpr int RF_RING_PAGES_MAX = 1024; /* members are stored in pages */
 
 /*
  * Carries lookups over from the ring of the previous call, which `digests` describes; zero it

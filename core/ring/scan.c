@@ -17,10 +17,8 @@
 #include <arm_neon.h>
 #endif
 
-enum {
-    MASK_BLOCKS = 64 / RF_RING_LANES, /* their selected layers are the bits of one word */
-    WALK_WORK = 16,                   /* the fixed cost of a filtered walk in a table */
-};
+constexpr int MASK_BLOCKS = 64 / RF_RING_LANES; /* their selected layers are the bits of one word */
+constexpr int WALK_WORK = 16;                   /* the fixed cost of a filtered walk in a table */
 
 /* The offsets first..first + span of the sector that has the words `salt`. */
 struct window {
@@ -294,7 +292,8 @@ bool rf_ring_subset_pays(const struct rf_ring *ring, size_t members_count)
 
 uint64_t rf_ring_break_even(const struct rf_ring *ring)
 {
-    enum { BUILD_WORK_PER_POINT = 5, LOOKUPS_MIN = 8192 /* fewer are too few to sample */ };
+    constexpr int BUILD_WORK_PER_POINT = 5;
+    constexpr int LOOKUPS_MIN = 8192; /* fewer are too few to sample */
     const uint64_t count = BUILD_WORK_PER_POINT * ring->points_count / ring->scan_work;
     return count > LOOKUPS_MIN ? count : LOOKUPS_MIN;
 }

@@ -14,21 +14,20 @@
 #include "core/ring/line.h"
 #include "core/ring/points.h"
 
-enum {
-    /* Bounds on the mean points per line, in quarters, outside which the ring is rebuilt. Below
-     * them a point takes more than 13 bytes; above them more than one line in ten overflows. */
-    MEAN_QUARTERS_MIN = 30,
-    MEAN_QUARTERS_MAX = 44,
-    /* If more than 1/8 of the old or new points change, almost every line changes, and a rebuild
-     * is faster. */
-    CHANGED_SHARE_MAX = 8,
-    /* This bounds the time of a patch and the size of its overlay, however large the ring is. */
-    CHANGED_POINTS_MAX = 256 * 1024,
-    WORK_PER_POINT = 8, /* a point costs about this many times more in a patch than in a build */
-    /* Prefetch distances in points: for a line, and for the members of its points. */
-    LINES_AHEAD = 12,
-    MEMBERS_AHEAD = 4,
-};
+/* Bounds on the mean points per line, in quarters, outside which the ring is rebuilt. Below
+ * them a point takes more than 13 bytes; above them more than one line in ten overflows. */
+constexpr int MEAN_QUARTERS_MIN = 30;
+constexpr int MEAN_QUARTERS_MAX = 44;
+/* If more than 1/8 of the old or new points change, almost every line changes, and a rebuild
+ * is faster. */
+constexpr int CHANGED_SHARE_MAX = 8;
+/* This bounds the time of a patch and the size of its overlay, however large the ring is. */
+constexpr int CHANGED_POINTS_MAX = 256 * 1024;
+/* a point costs about this many times more in a patch than in a build */
+constexpr int WORK_PER_POINT = 8;
+/* Prefetch distances in points: for a line, and for the members of its points. */
+constexpr int LINES_AHEAD = 12;
+constexpr int MEMBERS_AHEAD = 4;
 
 /* The sorted points that are removed, or those that are added. */
 struct side {

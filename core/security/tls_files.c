@@ -10,7 +10,7 @@
 #include "core/base/clock.h"
 #include "core/os/text_file.h"
 
-enum { FILE_SIZE_MAX = 4 << 20 }; /* a bundle of all public CAs has 220 KB */
+constexpr int FILE_SIZE_MAX = 4 << 20; /* a bundle of all public CAs has 220 KB */
 
 static char no_passphrase[] = ""; /* without one, OpenSSL may prompt on the terminal */
 

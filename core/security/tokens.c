@@ -20,7 +20,7 @@
 #define HASH_PREFIX "sha256:"
 #define SCHEME "Bearer "
 
-enum { RANDOM_SIZE = 32 };
+constexpr int RANDOM_SIZE = 32;
 
 struct rf_tokens {
     struct rf_token *lines;          /* [count], sorted by name */
@@ -282,7 +282,7 @@ static int parse_grant(const char *word, struct rf_token *token, struct rf_error
         token->may_monitor = true;
         return 0;
     }
-    enum { SHOWN_SIZE_MAX = 20 }; /* a longer word could be a token */
+    constexpr int SHOWN_SIZE_MAX = 20; /* a longer word could be a token */
     return rf_error_set(err, -EINVAL,
                         "unknown grant%s%s; allowed are read:PATTERN, register:PATTERN, "
                         "operate:PATTERN, monitor, members=N and points=N",

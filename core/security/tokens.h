@@ -16,23 +16,21 @@
 #define RF_TOKEN_ANONYMOUS "anonymous" /* the line for requests without a token */
 #define RF_TOKEN_DNS "dns"             /* the line for DNS queries */
 
-enum {
-    RF_TOKEN_SIZE_MAX = 255, /* of a token that a client may send; ours have 47 bytes */
-    RF_TOKEN_FILE_SIZE_MAX = 4096,
-    RF_TOKEN_NAME_SIZE_MAX = 64,
-    RF_TOKEN_HASH_SIZE = 32,
-    RF_TOKEN_PATTERNS_MAX = 64,                 /* of one token; a request compares each */
-    RF_TOKENS_FILE_SIZE_MAX = 16 * 1024 * 1024, /* about 100 000 tokens */
+constexpr int RF_TOKEN_SIZE_MAX = 255; /* of a token that a client may send; ours have 47 bytes */
+constexpr int RF_TOKEN_FILE_SIZE_MAX = 4096;
+constexpr int RF_TOKEN_NAME_SIZE_MAX = 64;
+constexpr int RF_TOKEN_HASH_SIZE = 32;
+constexpr int RF_TOKEN_PATTERNS_MAX = 64; /* of one token; a request compares each */
+constexpr int RF_TOKENS_FILE_SIZE_MAX = 16 * 1024 * 1024; /* about 100 000 tokens */
 
-    /* The quota of a token whose line has none: 1000 members of the default weight in v2. */
-    RF_QUOTA_MEMBERS_DEFAULT = 1000,
-    RF_QUOTA_POINTS_DEFAULT = 1000 * 1000,
-};
+/* The quota of a token whose line has none: 1000 members of the default weight in v2. */
+constexpr int RF_QUOTA_MEMBERS_DEFAULT = 1000;
+constexpr int RF_QUOTA_POINTS_DEFAULT = 1000 * 1000;
 
 /* The grants that take a pattern. */
 enum rf_grant { RF_GRANT_READ, RF_GRANT_REGISTER, RF_GRANT_OPERATE };
 
-enum { RF_GRANTS_COUNT = RF_GRANT_OPERATE + 1 };
+constexpr int RF_GRANTS_COUNT = RF_GRANT_OPERATE + 1;
 
 /* Limits on the leased members of one token, in the whole cluster. UINT32_MAX: no limit. */
 struct rf_quota {

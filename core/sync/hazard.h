@@ -26,11 +26,9 @@
 #include "core/base/assert.h"
 #include "core/base/error.h"
 
-enum {
-    RF_HAZARD_FENCED = 1,
-    RF_HAZARD_SLOW = 2,
-    RF_HAZARD_TAGS = RF_HAZARD_FENCED | RF_HAZARD_SLOW,
-};
+constexpr int RF_HAZARD_FENCED = 1;
+constexpr int RF_HAZARD_SLOW = 2;
+constexpr int RF_HAZARD_TAGS = RF_HAZARD_FENCED | RF_HAZARD_SLOW;
 
 /*
  * The first field of a published value. It holds everything that retiring needs, so nothing can

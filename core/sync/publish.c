@@ -27,11 +27,9 @@
 #define TSAN_ACQUIRE(address) ((void)(address))
 #endif
 
-enum {
-    /* An object retired in epoch e is safe once all readers are in e + 1: one poll advances the
-     * epoch, and the next one frees. */
-    POLLS_MAX = 2,
-};
+/* An object retired in epoch e is safe once all readers are in e + 1: one poll advances the
+ * epoch, and the next one frees. */
+constexpr int POLLS_MAX = 2;
 
 static const uint64_t magic_live = 0x7265676661737431; /* "regfast1" */
 

@@ -8,7 +8,7 @@
 
 #include "core/base/assert.h"
 
-enum { LINE_SIZE = 64 };
+constexpr int LINE_SIZE = 64;
 
 /*
  * This uses C11 atomics rather than ck_ring, whose assembly ThreadSanitizer cannot check. The speed

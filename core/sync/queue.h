@@ -11,7 +11,8 @@
 
 #include "core/base/error.h"
 
-enum { RF_QUEUE_CAPACITY_MAX = 1 << 20 }; /* 8 MiB of pointers; a longer queue only hides a stall */
+/* 8 MiB of pointers; a longer queue only hides a stall */
+constexpr int RF_QUEUE_CAPACITY_MAX = 1 << 20;
 
 struct rf_queue; /* private to queue.c */
 

@@ -8,7 +8,7 @@
 #include "core/base/error.h"
 #include "core/encoding/address.h"
 
-enum { RF_CHECK_PATH_SIZE_MAX = 255 };
+constexpr int RF_CHECK_PATH_SIZE_MAX = 255;
 
 enum rf_check_kind {
     RF_CHECK_TCP,  /* passes if the port accepts a connection */
@@ -24,15 +24,13 @@ struct rf_check_target {
 };
 
 /* docs/guides/health-checks.md derives the defaults. */
-enum {
-    RF_CHECK_INTERVAL_MS_DEFAULT = 1000,
-    RF_CHECK_TIMEOUT_MS_DEFAULT = 2500,
-    RF_CHECK_FALL_DEFAULT = 3,
-    RF_CHECK_RISE_DEFAULT = 1,
-    RF_CHECK_TIME_MS_MIN = 10, /* of the interval and the timeout */
-    RF_CHECK_TIME_MS_MAX = 3600 * 1000,
-    RF_CHECK_COUNT_MAX = 100, /* of fall and rise */
-};
+constexpr int RF_CHECK_INTERVAL_MS_DEFAULT = 1000;
+constexpr int RF_CHECK_TIMEOUT_MS_DEFAULT = 2500;
+constexpr int RF_CHECK_FALL_DEFAULT = 3;
+constexpr int RF_CHECK_RISE_DEFAULT = 1;
+constexpr int RF_CHECK_TIME_MS_MIN = 10; /* of the interval and the timeout */
+constexpr int RF_CHECK_TIME_MS_MAX = 3600 * 1000;
+constexpr int RF_CHECK_COUNT_MAX = 100; /* of fall and rise */
 
 /* 0 selects the default. */
 struct rf_check_settings {

@@ -14,11 +14,9 @@
 
 #include "core/base/slice.h"
 
-enum {
-    RF_DISABLED_SIZE_MAX = 1024,                       /* digits */
-    RF_DISABLED_POINTS_MAX = 4 * RF_DISABLED_SIZE_MAX, /* numbers are below this */
-    RF_DISABLED_WEIGHT_MAX = 4000,                     /* the weight that has so many points */
-};
+constexpr int RF_DISABLED_SIZE_MAX = 1024;                       /* digits */
+constexpr int RF_DISABLED_POINTS_MAX = 4 * RF_DISABLED_SIZE_MAX; /* numbers are below this */
+constexpr int RF_DISABLED_WEIGHT_MAX = 4000; /* the weight that has so many points */
 
 #define RF_DISABLED_DIGITS "0123456789abcdef"
 

@@ -15,7 +15,7 @@ enum rf_handover_problem {
     RF_HANDOVER_NO_PROBLEM,
 };
 
-enum { RF_HANDOVER_PROBLEMS_COUNT = RF_HANDOVER_NO_PROBLEM };
+constexpr int RF_HANDOVER_PROBLEMS_COUNT = RF_HANDOVER_NO_PROBLEM;
 
 /* "keys_lost", "stuck_move" or "cannot_receive", and NULL for RF_HANDOVER_NO_PROBLEM. */
 const char *rf_handover_problem_name(enum rf_handover_problem problem);
@@ -29,7 +29,7 @@ enum rf_handover_problem rf_member_handover_problem(const struct rf_member *memb
 /* How far a member has come in the exclusive handover, by its metadata alone. */
 enum rf_handover_stage { RF_STAGE_PLAIN, RF_STAGE_JOINING, RF_STAGE_JOINED };
 
-enum { RF_STAGES_COUNT = RF_STAGE_JOINED + 1 };
+constexpr int RF_STAGES_COUNT = RF_STAGE_JOINED + 1;
 
 enum rf_handover_stage rf_member_handover_stage(const struct rf_member *member);
 

@@ -9,13 +9,11 @@
 #define RF_HOST_TIMEOUT_KEY "host-timeout"
 #define RF_HOST_SILENT_TEXT "its host was silent" /* the `output` of the failed member */
 
-enum {
-    RF_HOST_TIMEOUT_S_MIN = 3, /* also the default */
-    /* An exclusive member loses its state with its keys. Maintenance in a cloud usually pauses a
-     * machine for less than this. */
-    RF_HOST_TIMEOUT_S_EXCLUSIVE = 10,
-    RF_HOSTS_NAMED_MAX = 64, /* each is a series of a metric */
-};
+constexpr int RF_HOST_TIMEOUT_S_MIN = 3; /* also the default */
+/* An exclusive member loses its state with its keys. Maintenance in a cloud usually pauses a
+ * machine for less than this. */
+constexpr int RF_HOST_TIMEOUT_S_EXCLUSIVE = 10;
+constexpr int RF_HOSTS_NAMED_MAX = 64; /* each is a series of a metric */
 
 /* For how many seconds the host of a member with this valid metadata may be silent. Returns 0 if
  * the value of RF_HOST_TIMEOUT_KEY is no integer in 1..65535; the member then keeps its TTL. */

@@ -15,13 +15,12 @@
 #include "core/value/mark.h"
 #include "core/value/member.h"
 
-enum {
-    RF_LEASE_TTL_S_DEFAULT = 30,
-    RF_LEASE_CLOSE_GRACE_S_MAX = RF_LEASE_TTL_S_MAX, /* the TTL ends a longer one anyway */
-    /* All members share the connections with which a registry checks. */
-    RF_LEASE_CHECK_INTERVAL_MS_MIN = 500,
-    RF_LEASE_CHECK_TIMEOUT_MS_MAX = 10 * 1000,
-};
+constexpr int RF_LEASE_TTL_S_DEFAULT = 30;
+/* the TTL ends a longer one anyway */
+constexpr int RF_LEASE_CLOSE_GRACE_S_MAX = RF_LEASE_TTL_S_MAX;
+/* All members share the connections with which a registry checks. */
+constexpr int RF_LEASE_CHECK_INTERVAL_MS_MIN = 500;
+constexpr int RF_LEASE_CHECK_TIMEOUT_MS_MAX = 10 * 1000;
 
 /* The `output` of a member that has no check result yet, and of one whose lease was revoked. */
 #define RF_LEASE_UNCHECKED_TEXT "waiting for the first check"

@@ -12,11 +12,10 @@
 
 #define RF_REBALANCING_SUBJECT "off"
 
-enum {
-    RF_MARKS_MAX = 10000,        /* of each kind in the cluster; bounds the size of their list */
-    RF_MARK_ABSENT_DAYS_MAX = 7, /* then the mark of a member that is not running expires */
-    RF_MARK_TEXTS_SIZE = 4 * (RF_NAME_SIZE_MAX + 1),
-};
+constexpr int RF_MARKS_MAX = 10000; /* of each kind in the cluster; bounds the size of their list */
+/* then the mark of a member that is not running expires */
+constexpr int RF_MARK_ABSENT_DAYS_MAX = 7;
+constexpr int RF_MARK_TEXTS_SIZE = 4 * (RF_NAME_SIZE_MAX + 1);
 
 /* The values are those of the peer protocol. */
 enum rf_mark_kind : uint8_t {
@@ -26,7 +25,7 @@ enum rf_mark_kind : uint8_t {
     RF_MARK_REBALANCING_OFF, /* stops and undoes the rebalancing of a group */
 };
 
-enum { RF_MARK_KINDS_COUNT = RF_MARK_REBALANCING_OFF + 1 };
+constexpr int RF_MARK_KINDS_COUNT = RF_MARK_REBALANCING_OFF + 1;
 
 /* "drain", "weight", "pin" and "rebalancing_off". */
 extern const char *const rf_mark_kind_names[RF_MARK_KINDS_COUNT];

@@ -33,14 +33,13 @@
 #define RF_CHECK_FAILURE_TAG "check-failure" /* rf_failure_name; absent: "error" */
 #define RF_CHECK_OUTPUT_TAG "check-output"   /* the start of the failed check's output */
 
-enum {
-    RF_NAME_SIZE_MAX = 255,     /* bytes of an id, group or address: one length byte on the wire */
-    RF_REPLICAS_MAX = 65535,    /* the largest weight of a member: two bytes on the wire */
-    RF_REPLICAS_DEFAULT = 1000, /* the usual default; see rf_default_weight */
-    RF_REPLICAS_GO = 10000,     /* what the Go registry and its services advertise */
-    RF_OUTPUT_SIZE_MAX = 255,   /* bytes of a check's output */
-    RF_LEASE_TTL_S_MAX = 3600,
-};
+/* bytes of an id, group or address: one length byte on the wire */
+constexpr int RF_NAME_SIZE_MAX = 255;
+constexpr int RF_REPLICAS_MAX = 65535; /* the largest weight of a member: two bytes on the wire */
+constexpr int RF_REPLICAS_DEFAULT = 1000; /* the usual default; see rf_default_weight */
+constexpr int RF_REPLICAS_GO = 10000;     /* what the Go registry and its services advertise */
+constexpr int RF_OUTPUT_SIZE_MAX = 255;   /* bytes of a check's output */
+constexpr int RF_LEASE_TTL_S_MAX = 3600;
 
 /* The values are those of the binary protocol. */
 enum rf_member_state : uint8_t {
@@ -51,7 +50,7 @@ enum rf_member_state : uint8_t {
     RF_MEMBER_DRAINING, /* alive or leaving with weight 0: finishes its work */
 };
 
-enum { RF_MEMBER_STATES_COUNT = RF_MEMBER_DRAINING + 1 };
+constexpr int RF_MEMBER_STATES_COUNT = RF_MEMBER_DRAINING + 1;
 
 /* JSON numbers are exact up to this value. */
 #define RF_FENCING_TOKEN_MAX ((UINT64_C(1) << 53) - 1)
@@ -71,7 +70,7 @@ enum rf_member_reason : uint8_t {
     RF_REASON_DRAINED,      /* an operator has drained the member: see mark.h */
 };
 
-enum { RF_MEMBER_REASONS_COUNT = RF_REASON_DRAINED + 1 };
+constexpr int RF_MEMBER_REASONS_COUNT = RF_REASON_DRAINED + 1;
 
 /* How the check of an unhealthy member fails, which decides whether panic mode applies to it. The
  * values are those of the binary and the peer protocol. */
@@ -81,7 +80,7 @@ enum rf_failure : uint8_t {
     RF_FAILURE_NEVER_PASSED, /* no check has passed yet, and perhaps none has run */
 };
 
-enum { RF_FAILURES_COUNT = RF_FAILURE_NEVER_PASSED + 1 };
+constexpr int RF_FAILURES_COUNT = RF_FAILURE_NEVER_PASSED + 1;
 
 /*
  * A member is named by its group and id. Strings are NUL-terminated and, unless another header
@@ -233,12 +232,13 @@ struct rf_member {
 };
 
 /* Flags for rf_field.uses: where generic code handles a field of a member or a lease by name. */
-enum {
-    RF_FIELD_STATED = 1, /* clients state it in the body of a PUT and in RegisterRequest */
-    RF_FIELD_STORED = 2, /* leases store it, so a PUT with another value is more than a renewal */
-    RF_FIELD_LISTED = 4, /* member lists show it, in the order of the table: see rf_member_shows */
-    RF_FIELD_GIVEN = RF_FIELD_STATED | RF_FIELD_STORED,
-};
+/* clients state it in the body of a PUT and in RegisterRequest */
+constexpr int RF_FIELD_STATED = 1;
+/* leases store it, so a PUT with another value is more than a renewal */
+constexpr int RF_FIELD_STORED = 2;
+/* member lists show it, in the order of the table: see rf_member_shows */
+constexpr int RF_FIELD_LISTED = 4;
+constexpr int RF_FIELD_GIVEN = RF_FIELD_STATED | RF_FIELD_STORED;
 
 #define RF_MEMBER_FIELD(name_, field, type_, ...) \
     {.name = (name_),                             \
@@ -286,7 +286,7 @@ enum {
                     .uses = RF_FIELD_GIVEN | RF_FIELD_LISTED, .max = RF_DISABLED_SIZE_MAX)
 /* clang-format on */
 
-enum { RF_FIELDS_MAX = 48 }; /* rows of rf_member_fields or rf_lease_fields */
+constexpr int RF_FIELDS_MAX = 48; /* rows of rf_member_fields or rf_lease_fields */
 
 extern const struct rf_field rf_member_fields[];
 extern const char *const rf_member_state_names[RF_MEMBER_STATES_COUNT];

@@ -7,7 +7,7 @@
 #include "core/value/member.h"
 
 /* A list has at most this many failed members, and as many that left: the most recent ones. */
-enum { RF_DEPARTED_LISTED_MAX = 20 };
+constexpr int RF_DEPARTED_LISTED_MAX = 20;
 
 /* Zeroed: any member matches. */
 struct rf_member_filter {

@@ -240,7 +240,7 @@ uint32_t rf_meta_slow_start_percent(const char *meta)
     return percent > 0 && percent < 100 ? (uint32_t)percent : 100;
 }
 
-enum { ADDED_PAIRS_MAX = 3 };
+constexpr int ADDED_PAIRS_MAX = 3;
 
 /* Adds pairs of the library to a user's metadata. */
 static int add_pairs(const char *meta, const struct rf_meta_pair *added, size_t added_count,

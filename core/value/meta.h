@@ -31,16 +31,16 @@
 #define RF_REBALANCING_STATE_KEY "rebalancing-state"
 #define RF_REBALANCING_MOVE_KEY "rebalancing-move"
 
-enum {
-    RF_NO_NEXT_WEIGHT = -1,
-    RF_HANDOVER_STATUS_SIZE = sizeof(RF_HANDOVER_JOINING), /* the longest value, with its NUL */
-    RF_HANDOVER_PROBLEM_SIZE = 256,                        /* likewise */
-    RF_REBALANCING_MOVE_SIZE = 280,                        /* a number and an id */
-    RF_META_BYTES_MAX = 4096,                              /* bytes of all keys and values */
-    RF_META_PAIRS_MAX = 256,
-    RF_ZONE_SIZE = 256, /* of a zone's name and NUL: one length byte on the wire */
-    RF_META_TEXT_SIZE = RF_META_BYTES_MAX + 2 * RF_META_PAIRS_MAX + 1, /* of the string and NUL */
-};
+constexpr int RF_NO_NEXT_WEIGHT = -1;
+/* the longest value, with its NUL */
+constexpr int RF_HANDOVER_STATUS_SIZE = sizeof(RF_HANDOVER_JOINING);
+constexpr int RF_HANDOVER_PROBLEM_SIZE = 256; /* likewise */
+constexpr int RF_REBALANCING_MOVE_SIZE = 280; /* a number and an id */
+constexpr int RF_META_BYTES_MAX = 4096;       /* bytes of all keys and values */
+constexpr int RF_META_PAIRS_MAX = 256;
+constexpr int RF_ZONE_SIZE = 256; /* of a zone's name and NUL: one length byte on the wire */
+/* of the string and NUL */
+constexpr int RF_META_TEXT_SIZE = RF_META_BYTES_MAX + 2 * RF_META_PAIRS_MAX + 1;
 
 struct rf_meta_pair {
     struct rf_slice key;

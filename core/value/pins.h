@@ -12,11 +12,9 @@
 #include <stdint.h>
 #include <string.h>
 
-enum {
-    RF_PINS_MAX = 1000, /* in a group */
-    RF_PIN_DIGITS = 16,
-    RF_PINS_TEXT_SIZE = RF_PINS_MAX * RF_PIN_DIGITS + 1,
-};
+constexpr int RF_PINS_MAX = 1000; /* in a group */
+constexpr int RF_PIN_DIGITS = 16;
+constexpr int RF_PINS_TEXT_SIZE = RF_PINS_MAX * RF_PIN_DIGITS + 1;
 
 static inline size_t rf_pins_count(const char *pins)
 {

@@ -15,7 +15,7 @@
 
 #include "core/value/lease.h"
 
-enum { RF_REFUSAL_SLOTS = 16384 };
+constexpr int RF_REFUSAL_SLOTS = 16384;
 
 /* One for each registry. To initialize, zero it. Threads: any. */
 struct rf_renewals {

@@ -22,10 +22,8 @@ enum rf_member_source : uint8_t {
     RF_MEMBER_SOURCES_COUNT,
 };
 
-enum {
-    RF_FIRST_EXTERNAL_SOURCE = RF_MEMBER_LEASE + 1,
-    RF_EXTERNAL_SOURCES_COUNT = RF_MEMBER_SOURCES_COUNT - RF_FIRST_EXTERNAL_SOURCE,
-};
+constexpr int RF_FIRST_EXTERNAL_SOURCE = RF_MEMBER_LEASE + 1;
+constexpr int RF_EXTERNAL_SOURCES_COUNT = RF_MEMBER_SOURCES_COUNT - RF_FIRST_EXTERNAL_SOURCE;
 
 /* X(value, name, server, precedence, has_fencing_tokens): see struct rf_source_kind. The registry
  * runs each source by its `rf_NAME_driver` (net/source/driver.h). */
@@ -56,7 +54,7 @@ static inline bool rf_source_is_external(enum rf_member_source source)
     return source > RF_MEMBER_LEASE;
 }
 
-enum { RF_EXTERNAL_TEXT_SIZE = 512 };
+constexpr int RF_EXTERNAL_TEXT_SIZE = 512;
 
 /* The status of an external source, up to a second old. It is all zeros if the source is off. The
  * texts are printable. */

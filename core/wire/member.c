@@ -1,23 +1,21 @@
 /* SPDX-License-Identifier: MIT */
 #include "core/wire/member.h"
 
-enum {
-    /* The status byte of a record. */
-    STATUS_STATE = 0x0f,
-    STATUS_UNHEALTHY = 0x10,
-    STATUS_IN_PANIC = 0x20,
-    STATUS_REBALANCING_OFF = 0x40,
+/* The status byte of a record. */
+constexpr int STATUS_STATE = 0x0f;
+constexpr int STATUS_UNHEALTHY = 0x10;
+constexpr int STATUS_IN_PANIC = 0x20;
+constexpr int STATUS_REBALANCING_OFF = 0x40;
 
-    /* The flags of REGISTER. */
-    FLAG_HOLD = 1,
-    FLAG_WEIGHT = 2,
-    FLAG_UNHEALTHY = 4,
-    FLAG_HOLD_UNCONFIRMED = 8,
-    FLAG_LOAD = 16,
-    FLAGS_ALL = 31,
+/* The flags of REGISTER. */
+constexpr int FLAG_HOLD = 1;
+constexpr int FLAG_WEIGHT = 2;
+constexpr int FLAG_UNHEALTHY = 4;
+constexpr int FLAG_HOLD_UNCONFIRMED = 8;
+constexpr int FLAG_LOAD = 16;
+constexpr int FLAGS_ALL = 31;
 
-    REPLY_HEAD_SIZE = 11,
-};
+constexpr int REPLY_HEAD_SIZE = 11;
 
 /* ---- fields ---- */
 

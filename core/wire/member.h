@@ -10,11 +10,9 @@
 #include "core/value/meta.h"
 #include "core/wire/wire.h"
 
-enum {
-    /* Of frames. */
-    RF_WIRE_LEASE_REQUEST_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_WIRE_MEMBER_TEXTS_SIZE + 64,
-    RF_WIRE_LEASE_REPLY_SIZE_MAX = RF_WIRE_HEADER_SIZE + 11 + RF_WIRE_ERROR_TEXT_SIZE_MAX,
-};
+/* Of frames. */
+constexpr int RF_WIRE_LEASE_REQUEST_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_WIRE_MEMBER_TEXTS_SIZE + 64;
+constexpr int RF_WIRE_LEASE_REPLY_SIZE_MAX = RF_WIRE_HEADER_SIZE + 11 + RF_WIRE_ERROR_TEXT_SIZE_MAX;
 
 enum rf_wire_lease_result {
     RF_WIRE_LEASE_CONFIRMED = 0,

@@ -7,20 +7,23 @@
 #include "core/wire/member.h"
 #include "core/wire/wire.h"
 
-enum {
-    CHOICE_HEAD_SIZE = 8 + 1,            /* version, whether it is the owner */
-    OWNERS_HEAD_SIZE = 8 + 2,            /* version, count */
-    PAGE_HEAD_SIZE = 8 + 8 + 1 + 2,      /* of members or groups: version, digest, more, count */
-    INFO_HEAD_SIZE = 2,                  /* count */
-    WATCH_HEAD_SIZE = 3 * 8 + 1 + 1 + 2, /* instance, version, digest, snapshot, more, count */
-    GROUP_TAIL_SIZE = 24,                /* members, in ring, flags, version, digest */
-    INFO_VALUE_HEAD_SIZE = 3,            /* type, size */
-};
+constexpr int CHOICE_HEAD_SIZE = 8 + 1; /* version, whether it is the owner */
+constexpr int OWNERS_HEAD_SIZE = 8 + 2; /* version, count */
+/* of members or groups: version, digest, more, count */
+constexpr int PAGE_HEAD_SIZE = 8 + 8 + 1 + 2;
+constexpr int INFO_HEAD_SIZE = 2; /* count */
+/* instance, version, digest, snapshot, more, count */
+constexpr int WATCH_HEAD_SIZE = 3 * 8 + 1 + 1 + 2;
+constexpr int GROUP_TAIL_SIZE = 24;     /* members, in ring, flags, version, digest */
+constexpr int INFO_VALUE_HEAD_SIZE = 3; /* type, size */
 
-enum { GROUP_PANIC = 1, GROUP_STATE_SHIFT = 1, GROUP_STATE_MASK = 3 };
+constexpr int GROUP_PANIC = 1;
+constexpr int GROUP_STATE_SHIFT = 1;
+constexpr int GROUP_STATE_MASK = 3;
 
 /* The first byte of a change. */
-enum { CHANGE_MEMBER = 0, CHANGE_REMOVED = 1 };
+constexpr int CHANGE_MEMBER = 0;
+constexpr int CHANGE_REMOVED = 1;
 
 int rf_wire_reply_header_check(const struct rf_wire_header *header, struct rf_error *err)
 {

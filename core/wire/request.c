@@ -6,11 +6,10 @@
 
 #include <errno.h>
 
-enum {
-    COUNT_SIZE = 2,        /* after the group, in MATCH_MANY and OWNERS */
-    OPTIONS_HEAD_SIZE = 3, /* after the group, in MATCH_WITH: the cost, and the size of the zone */
-    WATCH_TAIL_SIZE = 16,  /* after the group: instance, version */
-};
+constexpr int COUNT_SIZE = 2; /* after the group, in MATCH_MANY and OWNERS */
+/* after the group, in MATCH_WITH: the cost, and the size of the zone */
+constexpr int OPTIONS_HEAD_SIZE = 3;
+constexpr int WATCH_TAIL_SIZE = 16; /* after the group: instance, version */
 
 /* ---- decoding of requests ---- */
 

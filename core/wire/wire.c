@@ -12,7 +12,7 @@
  */
 const uint8_t rf_wire_preface[RF_WIRE_PREFACE_SIZE] = {0xab, 'R', 'F', 'B', RF_WIRE_VERSION};
 
-enum { PREFACE_VERSION_OFFSET = 4 };
+constexpr int PREFACE_VERSION_OFFSET = 4;
 
 const char *rf_wire_status_name(uint8_t status)
 {

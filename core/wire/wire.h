@@ -33,27 +33,31 @@
 #include "core/value/meta.h"
 #include "core/value/pins.h"
 
-enum {
-    RF_WIRE_VERSION = 1,
-    RF_WIRE_PREFACE_SIZE = 8,
-    RF_WIRE_HEADER_SIZE = 12,
-    RF_WIRE_REQUEST_SIZE_MAX = 64 * 1024, /* including the header; bounds the input buffer */
-    RF_WIRE_REPLY_SIZE_MAX = 1024 * 1024, /* including the header; the largest reply has 513 KiB */
-    /* The largest frame of a MEMBERS or GROUPS reply. It bounds a worker's time per reply. */
-    RF_WIRE_PAGE_SIZE_MAX = 64 * 1024,
-    RF_WIRE_KEYS_MAX = 1024,           /* per MATCH_MANY: bounds one epoch section */
-    RF_WIRE_OWNERS_MAX = 1024,         /* per OWNERS: the same reply size as MATCH_MANY */
-    RF_WIRE_PING_SIZE_MAX = 1024,      /* payload of PING */
-    RF_WIRE_INFO_TEXT_SIZE_MAX = 1024, /* a text value of INFO */
-    RF_WIRE_ERROR_TEXT_SIZE_MAX = 255, /* fits struct rf_error */
-    RF_WIRE_OWNER_SIZE_MAX = 2 * (1 + RF_NAME_SIZE_MAX), /* an entry of MATCH_MANY or OWNERS */
-    RF_WIRE_MATCH_REPLY_SIZE_MAX = RF_WIRE_HEADER_SIZE + 9 + 2 * RF_NAME_SIZE_MAX, /* a frame */
-    /* The largest frame of a MATCH_WITH reply. */
-    RF_WIRE_CHOICE_SIZE_MAX = RF_WIRE_MATCH_REPLY_SIZE_MAX + 2 + RF_NAME_SIZE_MAX,
-    RF_WIRE_OWNER_SHORT_SIZE_MAX = 62, /* an encoded owner and its size fill a cache line */
-    /* The bytes that rf_wire_match_reply_short overwrites. */
-    RF_WIRE_MATCH_REPLY_SHORT_CAPACITY = RF_WIRE_HEADER_SIZE + 8 + RF_WIRE_OWNER_SHORT_SIZE_MAX,
-};
+constexpr int RF_WIRE_VERSION = 1;
+constexpr int RF_WIRE_PREFACE_SIZE = 8;
+constexpr int RF_WIRE_HEADER_SIZE = 12;
+/* including the header; bounds the input buffer */
+constexpr int RF_WIRE_REQUEST_SIZE_MAX = 64 * 1024;
+/* including the header; the largest reply has 513 KiB */
+constexpr int RF_WIRE_REPLY_SIZE_MAX = 1024 * 1024;
+/* The largest frame of a MEMBERS or GROUPS reply. It bounds a worker's time per reply. */
+constexpr int RF_WIRE_PAGE_SIZE_MAX = 64 * 1024;
+constexpr int RF_WIRE_KEYS_MAX = 1024;           /* per MATCH_MANY: bounds one epoch section */
+constexpr int RF_WIRE_OWNERS_MAX = 1024;         /* per OWNERS: the same reply size as MATCH_MANY */
+constexpr int RF_WIRE_PING_SIZE_MAX = 1024;      /* payload of PING */
+constexpr int RF_WIRE_INFO_TEXT_SIZE_MAX = 1024; /* a text value of INFO */
+constexpr int RF_WIRE_ERROR_TEXT_SIZE_MAX = 255; /* fits struct rf_error */
+/* an entry of MATCH_MANY or OWNERS */
+constexpr int RF_WIRE_OWNER_SIZE_MAX = 2 * (1 + RF_NAME_SIZE_MAX);
+/* a frame */
+constexpr int RF_WIRE_MATCH_REPLY_SIZE_MAX = RF_WIRE_HEADER_SIZE + 9 + 2 * RF_NAME_SIZE_MAX;
+/* The largest frame of a MATCH_WITH reply. */
+constexpr int RF_WIRE_CHOICE_SIZE_MAX = RF_WIRE_MATCH_REPLY_SIZE_MAX + 2 + RF_NAME_SIZE_MAX;
+/* an encoded owner and its size fill a cache line */
+constexpr int RF_WIRE_OWNER_SHORT_SIZE_MAX = 62;
+/* The bytes that rf_wire_match_reply_short overwrites. */
+constexpr int RF_WIRE_MATCH_REPLY_SHORT_CAPACITY =
+    RF_WIRE_HEADER_SIZE + 8 + RF_WIRE_OWNER_SHORT_SIZE_MAX;
 
 /* The maximum frame size of a MATCH_MANY or OWNERS reply with `count` entries. */
 #define RF_WIRE_OWNERS_REPLY_SIZE_MAX(count) \
@@ -120,7 +124,7 @@ struct rf_wire_cursor {
     uint32_t left;     /* entries that have not been read */
 };
 
-enum { RF_WIRE_MEMBER_HEAD_SIZE = 2 }; /* a member record starts with the size of its rest */
+constexpr int RF_WIRE_MEMBER_HEAD_SIZE = 2; /* a member record starts with the size of its rest */
 
 /* The name whose size byte is at `at`, in a list that has been validated. */
 static inline struct rf_slice rf_wire_name_at(const uint8_t *at)
@@ -253,7 +257,7 @@ struct rf_wire_match_request {
     return 0;
 }
 
-enum { RF_COST_MAX = UINT16_MAX };
+constexpr int RF_COST_MAX = UINT16_MAX;
 
 /* What a lookup can ask for, in every API. Zeroed: the plain owner. */
 struct rf_match_options {
@@ -409,12 +413,10 @@ struct rf_wire_owner {
 };
 
 /* The strings of a member record or a REGISTER, with room for further fields. */
-enum {
-    RF_WIRE_MEMBER_TEXTS_SIZE =
-        10 * (1 + RF_NAME_SIZE_MAX) + RF_META_TEXT_SIZE + RF_DISABLED_SIZE_MAX + 1
-};
+constexpr int RF_WIRE_MEMBER_TEXTS_SIZE =
+    10 * (1 + RF_NAME_SIZE_MAX) + RF_META_TEXT_SIZE + RF_DISABLED_SIZE_MAX + 1;
 /* The largest member record: its strings, numbers and pins. */
-enum { RF_WIRE_MEMBER_SIZE_MAX = RF_WIRE_MEMBER_TEXTS_SIZE + 64 + RF_PINS_MAX * 8 };
+constexpr int RF_WIRE_MEMBER_SIZE_MAX = RF_WIRE_MEMBER_TEXTS_SIZE + 64 + RF_PINS_MAX * 8;
 
 /* A decoded member record. Do not copy it: the member's strings point into it. */
 struct rf_wire_member {
@@ -477,7 +479,7 @@ struct rf_wire_owner_short {
 
 static_assert(sizeof(struct rf_wire_owner_short) == 64, "an owner is a cache line");
 
-enum { RF_WIRE_SHORT_PAGE_COUNT = 64 };
+constexpr int RF_WIRE_SHORT_PAGE_COUNT = 64;
 
 /* The element `slot` of an array that is split into pages of RF_WIRE_SHORT_PAGE_COUNT. */
 static inline const struct rf_wire_owner_short *
@@ -596,7 +598,7 @@ struct rf_wire_watch_head {
 static inline size_t rf_wire_put_short_entry(uint8_t *out,
                                              const struct rf_wire_owner_short *encoded)
 {
-    enum { COPY_SIZE = 32 }; /* Copies of a fixed size need no call. */
+    constexpr int COPY_SIZE = 32; /* Copies of a fixed size need no call. */
     const struct rf_slice addr = rf_wire_owner_of_short(encoded).addr;
     const size_t offset = (size_t)(addr.data - encoded->bytes);
     if (RF_LIKELY(offset + COPY_SIZE <= sizeof(encoded->bytes) && addr.size <= COPY_SIZE)) {

@@ -50,7 +50,7 @@
 
 RF_COUNTERS_STRUCT(rf_gossip_counters, RF_GOSSIP_COUNTERS);
 
-enum { RF_GOSSIP_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_GOSSIP_COUNTERS) };
+constexpr int RF_GOSSIP_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_GOSSIP_COUNTERS);
 
 extern const struct rf_counter_info rf_gossip_counters_info[RF_GOSSIP_COUNTERS_COUNT];
 

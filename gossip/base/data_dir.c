@@ -11,7 +11,7 @@
 
 #include "core/base/text.h"
 
-enum { PID_TEXT_SIZE = 24 };
+constexpr int PID_TEXT_SIZE = 24;
 
 static int refuse(const char *path, int code, const char *what, struct rf_error *err)
 {

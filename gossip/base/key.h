@@ -9,10 +9,9 @@
 
 #include "core/base/error.h"
 
-enum {
-    RF_KEY_SIZE_MAX = 32,             /* AES-256; keys of 16 and 24 bytes are valid too */
-    RF_KEY_FINGERPRINT_SIZE = 16 + 1, /* hexadecimal digits and a NUL; no key has that length */
-};
+constexpr int RF_KEY_SIZE_MAX = 32; /* AES-256; keys of 16 and 24 bytes are valid too */
+/* hexadecimal digits and a NUL; no key has that length */
+constexpr int RF_KEY_FINGERPRINT_SIZE = 16 + 1;
 
 /*
  * Decodes base64 of 16, 24 or 32 bytes into `ret_key`, which holds RF_KEY_SIZE_MAX bytes. Returns

@@ -7,7 +7,7 @@
 
 #include "core/base/assert.h"
 
-enum { CAPACITY_MIN = 8192 };
+constexpr int CAPACITY_MIN = 8192;
 
 /* Precedes each struct, which is followed by its strings. */
 struct head {

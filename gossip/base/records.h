@@ -13,11 +13,10 @@
 
 #include "core/base/slice.h"
 
-enum {
-    RF_RECORD_STRINGS = 3,            /* per struct */
-    RF_RECORDS_SIZE_MAX = 1 << 30,    /* fits several changes of every possible member */
-    RF_RECORDS_KEEP_SIZE = 128 << 10, /* retained after a clear; enough for a typical input */
-};
+constexpr int RF_RECORD_STRINGS = 3;         /* per struct */
+constexpr int RF_RECORDS_SIZE_MAX = 1 << 30; /* fits several changes of every possible member */
+/* retained after a clear; enough for a typical input */
+constexpr int RF_RECORDS_KEEP_SIZE = 128 << 10;
 
 struct rf_records {
     uint8_t *bytes; /* records, back to back; private */

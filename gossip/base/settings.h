@@ -41,7 +41,7 @@ enum rf_gossip_profile {
     RF_GOSSIP_WAN,   /* across sites: longer timeouts */
     RF_GOSSIP_LOCAL, /* one host: shorter timeouts */
 };
-enum { RF_GOSSIP_PROFILES_COUNT = RF_GOSSIP_LOCAL + 1 };
+constexpr int RF_GOSSIP_PROFILES_COUNT = RF_GOSSIP_LOCAL + 1;
 
 /*
  * X(kind, name, option, lan, wan, local, min, max, help).

@@ -14,14 +14,14 @@
 #include "core/encoding/address.h"
 #include "gossip/codec/msgpack.h"
 
-enum {
-    RF_GOSSIP_NAME_SIZE_MAX = 255, /* accepted from peers; those that validate names allow 128 */
-    RF_META_SIZE_MAX = 512,        /* memberlist's MetaMaxSize */
-    RF_VSN_SIZE = 6,
-    RF_COMPOUND_PARTS_MAX = 127,      /* when encoding: the limit of memberlist before 0.2.4 */
-    RF_PUSH_PULL_NODES_MAX = 1048576, /* the limit of memberlist 0.6.0 */
-    RF_USER_STATE_SIZE_MAX = 20 * 1024 * 1024, /* likewise; also for user messages on streams */
-};
+/* accepted from peers; those that validate names allow 128 */
+constexpr int RF_GOSSIP_NAME_SIZE_MAX = 255;
+constexpr int RF_META_SIZE_MAX = 512; /* memberlist's MetaMaxSize */
+constexpr int RF_VSN_SIZE = 6;
+constexpr int RF_COMPOUND_PARTS_MAX = 127; /* when encoding: the limit of memberlist before 0.2.4 */
+constexpr int RF_PUSH_PULL_NODES_MAX = 1048576; /* the limit of memberlist 0.6.0 */
+/* likewise; also for user messages on streams */
+constexpr int RF_USER_STATE_SIZE_MAX = 20 * 1024 * 1024;
 
 enum rf_message_type {
     RF_MESSAGE_PING = 0,

@@ -16,10 +16,9 @@
 #include "core/base/error.h"
 #include "core/base/slice.h"
 
-enum {
-    RF_MSGPACK_DEPTH_MAX = 16,  /* the deepest real message (Serf's Events) has 5 levels */
-    RF_MSGPACK_FIELDS_MAX = 64, /* per struct; the largest has 12, and newer peers may add more */
-};
+constexpr int RF_MSGPACK_DEPTH_MAX = 16; /* the deepest real message (Serf's Events) has 5 levels */
+/* per struct; the largest has 12, and newer peers may add more */
+constexpr int RF_MSGPACK_FIELDS_MAX = 64;
 
 /* ---- writing ---- */
 

@@ -6,7 +6,7 @@
 #include "core/encoding/address.h"
 #include "gossip/codec/msgpack.h"
 
-enum { VSN_SIZE = 6 };
+constexpr int VSN_SIZE = 6;
 
 /* Size of the C type of an integer field. */
 static size_t uint_size(const struct rf_pack_field *field)

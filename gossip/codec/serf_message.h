@@ -17,12 +17,10 @@
 #include "gossip/codec/message.h"
 #include "gossip/codec/msgpack.h"
 
-enum {
-    RF_USER_EVENT_SIZE_HARD_MAX = 9216, /* the highest value of UserEventSizeLimit */
-    RF_QUERY_SIZE_MAX = 1024,           /* Serf's QuerySizeLimit, for our own queries */
-    /* Serf's QueryResponseSizeLimit, including the relay header */
-    RF_QUERY_RESPONSE_SIZE_MAX = 1024,
-};
+constexpr int RF_USER_EVENT_SIZE_HARD_MAX = 9216; /* the highest value of UserEventSizeLimit */
+constexpr int RF_QUERY_SIZE_MAX = 1024;           /* Serf's QuerySizeLimit, for our own queries */
+/* Serf's QueryResponseSizeLimit, including the relay header */
+constexpr int RF_QUERY_RESPONSE_SIZE_MAX = 1024;
 
 enum rf_serf_type {
     RF_SERF_LEAVE = 0,
@@ -66,11 +64,9 @@ struct rf_serf_user_event {
     bool cc;                 /* may be coalesced with events of the same name */
 };
 
-enum {
-    RF_SERF_QUERY_ACK = 1u << 0,          /* query flag: the receiver must acknowledge */
-    RF_SERF_QUERY_NO_BROADCAST = 1u << 1, /* query flag: do not rebroadcast */
-    RF_SERF_RESPONSE_ACK = 1u << 0,       /* response flag: this is the acknowledgement */
-};
+constexpr int RF_SERF_QUERY_ACK = 1u << 0;          /* query flag: the receiver must acknowledge */
+constexpr int RF_SERF_QUERY_NO_BROADCAST = 1u << 1; /* query flag: do not rebroadcast */
+constexpr int RF_SERF_RESPONSE_ACK = 1u << 0;       /* response flag: this is the acknowledgement */
 
 struct rf_serf_query {
     uint64_t ltime;

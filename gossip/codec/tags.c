@@ -4,7 +4,7 @@
 #include "core/base/assert.h"
 #include "gossip/codec/message.h"
 
-enum { TAGS_MAGIC = 0xff };
+constexpr int TAGS_MAGIC = 0xff;
 
 static bool has_map(struct rf_slice meta)
 {
@@ -89,7 +89,7 @@ struct rf_slice rf_tags_value(struct rf_slice meta, const char *name)
 int rf_tags_replace(struct rf_slice meta, const char *name, struct rf_slice value,
                     struct rf_packer *packer)
 {
-    enum { TAGS_MAX = RF_META_SIZE_MAX / 3 }; /* a tag takes at least 3 bytes */
+    constexpr int TAGS_MAX = RF_META_SIZE_MAX / 3; /* a tag takes at least 3 bytes */
     struct rf_tag tags[TAGS_MAX + 1];
     size_t count = 0;
     bool is_missing = value.size > 0;

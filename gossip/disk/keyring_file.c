@@ -18,12 +18,11 @@
 #include "core/os/text_file.h"
 #include "core/security/secret_file.h"
 
-enum {
-    KEY_TEXT_SIZE = RF_BASE64_SIZE(RF_KEY_SIZE_MAX),
-    /* longer strings are truncated, and rejected by their length */
-    STRING_SIZE_MAX = 2 * KEY_TEXT_SIZE,
-    TEXT_SIZE_MAX = RF_KEYS_MAX * (KEY_TEXT_SIZE + 8) + 8, /* quotes, comma, indentation, newline */
-};
+constexpr int KEY_TEXT_SIZE = RF_BASE64_SIZE(RF_KEY_SIZE_MAX);
+/* longer strings are truncated, and rejected by their length */
+constexpr int STRING_SIZE_MAX = 2 * KEY_TEXT_SIZE;
+/* quotes, comma, indentation, newline */
+constexpr int TEXT_SIZE_MAX = RF_KEYS_MAX * (KEY_TEXT_SIZE + 8) + 8;
 
 /* ---- reading ---- */
 

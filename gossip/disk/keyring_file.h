@@ -12,9 +12,8 @@
 #include "core/base/error.h"
 #include "gossip/envelope/keyring.h"
 
-enum {
-    RF_KEYRING_FILE_SIZE_MAX = 16 * 1024 /* read limit: RF_KEYS_MAX keys with ample white space */
-};
+/* read limit: RF_KEYS_MAX keys with ample white space */
+constexpr int RF_KEYRING_FILE_SIZE_MAX = 16 * 1024;
 
 /*
  * Parses a file's contents into an empty keyring. Duplicate keys count once.

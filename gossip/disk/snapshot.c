@@ -7,14 +7,12 @@
 #include "core/encoding/bytes.h"
 #include "core/encoding/crc32.h"
 
-enum {
-    MARKER = 0xd7, /* arbitrary, but rare in names, addresses and small numbers */
-    HEAD_SIZE = 4,
-    CRC_SIZE = 4,
-    PAYLOAD_SIZE_MAX = 1024, /* of any record type, also an unknown one */
-    CLOCKS_SIZE = 24,
-    MEMBER_HEAD_SIZE = 4, /* state, port, ip size */
-};
+constexpr int MARKER = 0xd7; /* arbitrary, but rare in names, addresses and small numbers */
+constexpr int HEAD_SIZE = 4;
+constexpr int CRC_SIZE = 4;
+constexpr int PAYLOAD_SIZE_MAX = 1024; /* of any record type, also an unknown one */
+constexpr int CLOCKS_SIZE = 24;
+constexpr int MEMBER_HEAD_SIZE = 4; /* state, port, ip size */
 
 enum record_type {
     RECORD_SELF = 1,

@@ -27,12 +27,10 @@
 #include "gossip/codec/message.h"
 #include "gossip/table/previous_nodes.h"
 
-enum {
-    /* Header, the longest payload (an IPv6 member), and CRC. */
-    RF_SNAPSHOT_RECORD_SIZE_MAX = 4 + 20 + RF_GOSSIP_NAME_SIZE_MAX + 4,
-    /* Read limit: twice a full snapshot of RF_PREVIOUS_NODES_MAX nodes, plus appended records. */
-    RF_SNAPSHOT_SIZE_MAX = 64 << 20,
-};
+/* Header, the longest payload (an IPv6 member), and CRC. */
+constexpr int RF_SNAPSHOT_RECORD_SIZE_MAX = 4 + 20 + RF_GOSSIP_NAME_SIZE_MAX + 4;
+/* Read limit: twice a full snapshot of RF_PREVIOUS_NODES_MAX nodes, plus appended records. */
+constexpr int RF_SNAPSHOT_SIZE_MAX = 64 << 20;
 
 /* The Lamport clocks of serf.h; 0: unknown. */
 struct rf_snapshot_clocks {

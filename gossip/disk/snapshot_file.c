@@ -18,7 +18,8 @@
 
 #define FILE_NAME "members.snapshot"
 
-enum { PAUSE_MIN_MS = 1000, PAUSE_MAX_MS = 30000 };
+constexpr int PAUSE_MIN_MS = 1000;
+constexpr int PAUSE_MAX_MS = 30000;
 
 struct rf_snapshot_file {
     int dir_fd;               /* a duplicate, since the thread may be abandoned */

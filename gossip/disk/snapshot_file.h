@@ -21,11 +21,9 @@
 #include "gossip/base/data_dir.h"
 #include "gossip/disk/snapshot.h"
 
-enum {
-    /* As in Serf: compact when the file exceeds both this and twice the last full snapshot. */
-    RF_SNAPSHOT_COMPACT_SIZE = 128 << 10,
-    RF_SNAPSHOT_BATCH_SIZE = 64 << 10, /* hundreds of member changes per half second */
-};
+/* As in Serf: compact when the file exceeds both this and twice the last full snapshot. */
+constexpr int RF_SNAPSHOT_COMPACT_SIZE = 128 << 10;
+constexpr int RF_SNAPSHOT_BATCH_SIZE = 64 << 10; /* hundreds of member changes per half second */
 
 /* Records to be written. */
 struct rf_snapshot_batch {

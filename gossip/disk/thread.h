@@ -15,7 +15,7 @@
 
 #include "core/base/error.h"
 
-enum { RF_DISK_TIMEOUT_MS = 5000 }; /* an fsync on a busy disk takes a second or two */
+constexpr int RF_DISK_TIMEOUT_MS = 5000; /* an fsync on a busy disk takes a second or two */
 
 /* Embedded in the thread's state. The owner sets the first two fields; the others are private. */
 struct rf_disk_thread {

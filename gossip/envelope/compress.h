@@ -9,10 +9,8 @@
 #include "gossip/codec/message.h"
 #include "gossip/envelope/lzw.h"
 
-enum {
-    RF_COMPRESS_ALGO_LZW = 0,
-    RF_COMPRESS_OVERHEAD_MAX = 12 + 5, /* type, map, keys and Algo; the raw header */
-};
+constexpr int RF_COMPRESS_ALGO_LZW = 0;
+constexpr int RF_COMPRESS_OVERHEAD_MAX = 12 + 5; /* type, map, keys and Algo; the raw header */
 
 /*
  * Wraps `message` in a compress message and returns its size.

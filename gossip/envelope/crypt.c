@@ -11,7 +11,9 @@
 #include "core/security/openssl.h"
 #include "gossip/envelope/keyring_private.h"
 
-enum { PAD_SIZE = 16, NONCE_OFFSET = 1, TEXT_OFFSET = 1 + RF_NONCE_SIZE };
+constexpr int PAD_SIZE = 16;
+constexpr int NONCE_OFFSET = 1;
+constexpr int TEXT_OFFSET = 1 + RF_NONCE_SIZE;
 
 static size_t padded_size(size_t plain_size)
 {

@@ -14,14 +14,12 @@
 #include "core/base/slice.h"
 #include "gossip/envelope/keyring.h"
 
-enum {
-    RF_NONCE_SIZE = 12,
-    RF_TAG_SIZE = 16,
-    RF_CRYPT_VERSION_PADDED = 0,
-    RF_CRYPT_VERSION = 1,
-    RF_CRYPT_OVERHEAD = 1 + RF_NONCE_SIZE + RF_TAG_SIZE,   /* of version 1 */
-    RF_CRYPT_OVERHEAD_PADDED_MAX = RF_CRYPT_OVERHEAD + 16, /* of version 0 */
-};
+constexpr int RF_NONCE_SIZE = 12;
+constexpr int RF_TAG_SIZE = 16;
+constexpr int RF_CRYPT_VERSION_PADDED = 0;
+constexpr int RF_CRYPT_VERSION = 1;
+constexpr int RF_CRYPT_OVERHEAD = 1 + RF_NONCE_SIZE + RF_TAG_SIZE;   /* of version 1 */
+constexpr int RF_CRYPT_OVERHEAD_PADDED_MAX = RF_CRYPT_OVERHEAD + 16; /* of version 0 */
 
 /* Additional authenticated data, in up to two consecutive parts. */
 struct rf_crypt_data {

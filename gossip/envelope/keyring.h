@@ -16,7 +16,7 @@
 #include "core/base/slice.h"
 #include "gossip/base/key.h"
 
-enum { RF_KEYS_MAX = 16 /* bounds the work for a message that no key decrypts */ };
+constexpr int RF_KEYS_MAX = 16; /* bounds the work for a message that no key decrypts */
 
 struct rf_keyring;
 

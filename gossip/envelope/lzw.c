@@ -6,14 +6,12 @@
 
 #include "core/base/assert.h"
 
-enum {
-    CODE_CLEAR = 256,
-    CODE_END = 257,
-    CODES_COUNT = 4096,
-    CODE_LAST = CODES_COUNT - 1,
-    WIDTH_MIN = 9,
-    WIDTH_MAX = 12,
-};
+constexpr int CODE_CLEAR = 256;
+constexpr int CODE_END = 257;
+constexpr int CODES_COUNT = 4096;
+constexpr int CODE_LAST = CODES_COUNT - 1;
+constexpr int WIDTH_MIN = 9;
+constexpr int WIDTH_MAX = 12;
 
 /* ---- encoder ---- */
 

@@ -14,7 +14,8 @@
 #include "core/base/error.h"
 #include "core/base/slice.h"
 
-enum { RF_LZW_TABLE_SIZE = 8192 /* a power of two, over twice the 3837 entries it can hold */ };
+/* a power of two, over twice the 3837 entries it can hold */
+constexpr int RF_LZW_TABLE_SIZE = 8192;
 
 /* The encoder's dictionary, which is too large for the stack. Needs no initialization. One per
  * thread. */

@@ -17,19 +17,18 @@
 #include "gossip/envelope/keyring.h"
 #include "gossip/envelope/lzw.h"
 
-enum {
-    RF_PACKET_SIZE_MAX = 65535, /* the limit of UDP's length field */
-    /* Total decompressed size per packet. A legitimate one needs a quarter of this at most. */
-    RF_PACKET_PLAIN_MAX = 256 * 1024,
-    RF_PACKET_RATIO_FREE_SIZE = 16 * 1024, /* Any compress message may expand to this size; the
-                                              largest user event has 9216 bytes. */
-    RF_PACKET_RATIO_MAX = 64,              /* expansion limit beyond that size */
-    RF_PACKET_DEPTH_MAX = 4,               /* nesting of compress and compound; peers use 2 */
-    RF_PACKET_BUDGET = 1400, /* memberlist's UDPBufferSize: the size filled with broadcasts */
-    RF_LABEL_SIZE_MAX = 255, /* the length is one byte */
-    RF_LABEL_OVERHEAD = 2,   /* type and length of the label header */
-    RF_CRC_HEADER_SIZE = 5,
-};
+constexpr int RF_PACKET_SIZE_MAX = 65535; /* the limit of UDP's length field */
+/* Total decompressed size per packet. A legitimate one needs a quarter of this at most. */
+constexpr int RF_PACKET_PLAIN_MAX = 256 * 1024;
+/* Any compress message may expand to this size; the largest user event has 9216 bytes. */
+constexpr int RF_PACKET_RATIO_FREE_SIZE = 16 * 1024;
+constexpr int RF_PACKET_RATIO_MAX = 64; /* expansion limit beyond that size */
+constexpr int RF_PACKET_DEPTH_MAX = 4;  /* nesting of compress and compound; peers use 2 */
+/* memberlist's UDPBufferSize: the size filled with broadcasts */
+constexpr int RF_PACKET_BUDGET = 1400;
+constexpr int RF_LABEL_SIZE_MAX = 255; /* the length is one byte */
+constexpr int RF_LABEL_OVERHEAD = 2;   /* type and length of the label header */
+constexpr int RF_CRC_HEADER_SIZE = 5;
 
 /* Cluster-wide envelope settings, for both packets and streams. */
 struct rf_envelope {

@@ -17,11 +17,9 @@
 
 #include "gossip/envelope/crypt.h"
 
-enum {
-    /* 2 MiB for both sets: an hour of typical traffic, or seconds at 10 000 packets per second. */
-    RF_REPLAY_PACKETS_MAX = 65536,
-    RF_REPLAY_STREAMS_MAX = 4096, /* 128 KiB: a day of push/pulls */
-};
+/* 2 MiB for both sets: an hour of typical traffic, or seconds at 10 000 packets per second. */
+constexpr int RF_REPLAY_PACKETS_MAX = 65536;
+constexpr int RF_REPLAY_STREAMS_MAX = 4096; /* 128 KiB: a day of push/pulls */
 
 struct rf_replay {
     uint64_t *sets[2]; /* 2 * entries_max slots each, 0: empty; lazily allocated */

@@ -26,12 +26,11 @@ enum state {
     STATE_REFUSED,
 };
 
-enum {
-    FRAME_HEADER_SIZE = RF_STREAM_FRAME_HEADER_SIZE,
-    LAYERS_SIZE_MAX = RF_LABEL_OVERHEAD + RF_LABEL_SIZE_MAX + FRAME_HEADER_SIZE +
-                      RF_COMPRESS_OVERHEAD_MAX + RF_MSGPACK_FIELDS_MAX * RF_STREAM_FIELD_MAX,
-    CAPACITY_MIN = 512,
-};
+constexpr int FRAME_HEADER_SIZE = RF_STREAM_FRAME_HEADER_SIZE;
+constexpr int LAYERS_SIZE_MAX = RF_LABEL_OVERHEAD + RF_LABEL_SIZE_MAX + FRAME_HEADER_SIZE +
+                                RF_COMPRESS_OVERHEAD_MAX +
+                                RF_MSGPACK_FIELDS_MAX * RF_STREAM_FIELD_MAX;
+constexpr int CAPACITY_MIN = 512;
 
 void rf_stream_parser_init(struct rf_stream_parser *parser, const struct rf_envelope *envelope,
                            enum rf_stream_role role)

@@ -16,19 +16,18 @@
 #include "gossip/codec/message.h"
 #include "gossip/envelope/packet.h"
 
-enum {
-    RF_STREAM_FRAME_HEADER_SIZE = 5,        /* type and length of an encrypted frame */
-    RF_STREAM_FRAME_MAX = 20 * 1024 * 1024, /* memberlist's limit on an encrypted frame */
-    /* Decompressed size: the limit of the user state, plus 100 000 nodes. */
-    RF_STREAM_PLAIN_MAX = 32 * 1024 * 1024,
-    RF_STREAM_RATIO_FREE_SIZE = 1 << 20, /* any compress message may expand to this size */
-    /* expansion limit beyond it; real states shrink 3 to 20 times */
-    RF_STREAM_RATIO_MAX = 64,
-    /* Limit of one header, node state or field, which is parsed only when complete. Fits names,
-     * metadata, and unknown fields of newer peers. */
-    RF_STREAM_FIELD_MAX = 4096,
-    RF_STREAM_NODE_SIZE_MIN = 8, /* a valid node state is no shorter than its Vsn */
-};
+constexpr int RF_STREAM_FRAME_HEADER_SIZE = 5;        /* type and length of an encrypted frame */
+constexpr int RF_STREAM_FRAME_MAX = 20 * 1024 * 1024; /* memberlist's limit on an encrypted frame */
+/* Decompressed size: the limit of the user state, plus 100 000 nodes. */
+constexpr int RF_STREAM_PLAIN_MAX = 32 * 1024 * 1024;
+/* any compress message may expand to this size */
+constexpr int RF_STREAM_RATIO_FREE_SIZE = 1 << 20;
+/* expansion limit beyond it; real states shrink 3 to 20 times */
+constexpr int RF_STREAM_RATIO_MAX = 64;
+/* Limit of one header, node state or field, which is parsed only when complete. Fits names,
+ * metadata, and unknown fields of newer peers. */
+constexpr int RF_STREAM_FIELD_MAX = 4096;
+constexpr int RF_STREAM_NODE_SIZE_MIN = 8; /* a valid node state is no shorter than its Vsn */
 
 /* Determines which message types are accepted. */
 enum rf_stream_role {

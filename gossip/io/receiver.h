@@ -16,7 +16,7 @@
 #include "core/encoding/address.h"
 #include "gossip/envelope/packet.h"
 
-enum { RF_RECEIVER_BATCH = 64 };
+constexpr int RF_RECEIVER_BATCH = 64;
 
 struct rf_datagram {
     struct rf_address from;

@@ -8,7 +8,7 @@
 
 /* A port that is free for UDP is rarely taken for TCP, so this many failures indicate a real
  * fault. */
-enum { PORT_TRIES_MAX = 64 };
+constexpr int PORT_TRIES_MAX = 64;
 
 static int describe(struct rf_error *err, int error, const struct rf_address *address,
                     const char *protocol)

@@ -7,11 +7,9 @@
 #include "core/base/error.h"
 #include "core/encoding/address.h"
 
-enum {
-    /* memberlist's udpRecvBufSize; absorbs bursts in large clusters */
-    RF_UDP_BUFFER_SIZE = 2 << 20,
-    RF_TCP_BACKLOG = 256, /* twice the limit on concurrent streams */
-};
+/* memberlist's udpRecvBufSize; absorbs bursts in large clusters */
+constexpr int RF_UDP_BUFFER_SIZE = 2 << 20;
+constexpr int RF_TCP_BACKLOG = 256; /* twice the limit on concurrent streams */
 
 struct rf_gossip_sockets {
     int udp_fd; /* non-blocking; also sends, since old peers reply to the source address */

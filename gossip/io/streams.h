@@ -27,11 +27,9 @@
 #include "gossip/envelope/stream.h"
 #include "gossip/swim/swim.h"
 
-enum {
-    RF_STREAM_SLOTS = RF_GOSSIP_STREAMS_MAX + RF_SWIM_EXCHANGES_MAX,
-    RF_STREAM_READ_SIZE = 64 << 10, /* per read */
-    RF_STREAM_READS_MAX = 4,        /* consecutive reads before yielding to other streams */
-};
+constexpr int RF_STREAM_SLOTS = RF_GOSSIP_STREAMS_MAX + RF_SWIM_EXCHANGES_MAX;
+constexpr int RF_STREAM_READ_SIZE = 64 << 10; /* per read */
+constexpr int RF_STREAM_READS_MAX = 4; /* consecutive reads before yielding to other streams */
 
 struct rf_streams; /* private to streams.c */
 

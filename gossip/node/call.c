@@ -15,7 +15,7 @@
 #include "gossip/node/member_list.h"
 
 /* Exceeds the longest input, a push/pull of the largest cluster. */
-enum { CALL_TIMEOUT_MS = 5000 };
+constexpr int CALL_TIMEOUT_MS = 5000;
 
 /* A request to the gossip thread. Callers serialize on a mutex that the gossip thread never takes,
  * and publish the call in gossip->call. Both sides hold a reference, because the caller may time

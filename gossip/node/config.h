@@ -27,7 +27,7 @@
 [[nodiscard]] int rf_driver_tags_with(struct rf_slice tags, struct rf_gossip_tag tag,
                                       uint8_t ret_tags[RF_META_SIZE_MAX], struct rf_error *err);
 
-enum { RF_HEALTH_TAGS_COUNT = 3 };
+constexpr int RF_HEALTH_TAGS_COUNT = 3;
 
 /*
  * Copies `tags` with the first `count` of check, check-failure and check-output set for `health`,

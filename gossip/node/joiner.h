@@ -53,14 +53,13 @@
 #define RF_JOIN_SHARE_MIN_NS UINT64_C(20000000)
 #define RF_JOIN_SHARE_MAX_NS UINT64_C(200000000)
 
-enum {
-    RF_JOIN_OWN_MAX = 8, /* this node's addresses: advertised, bound, and found through seeds */
-    /* Previous nodes tried at once, initially and at most. One success is enough, and each costs
-     * both sides a full push/pull. */
-    RF_JOIN_KNOWN_MIN = 3,
-    RF_JOIN_KNOWN_MAX = RF_SERF_JOIN_ADDRESSES_MAX,
-    RF_JOIN_HEARD_MAX = 16, /* addresses that rf_joiner_heard may contact per second */
-};
+/* this node's addresses: advertised, bound, and found through seeds */
+constexpr int RF_JOIN_OWN_MAX = 8;
+/* Previous nodes tried at once, initially and at most. One success is enough, and each costs
+ * both sides a full push/pull. */
+constexpr int RF_JOIN_KNOWN_MIN = 3;
+constexpr int RF_JOIN_KNOWN_MAX = RF_SERF_JOIN_ADDRESSES_MAX;
+constexpr int RF_JOIN_HEARD_MAX = 16; /* addresses that rf_joiner_heard may contact per second */
 
 enum rf_seed_state {
     RF_SEED_IDLE,

@@ -17,12 +17,10 @@
 #include "gossip/codec/serf_message.h"
 #include "gossip/node/node.h"
 
-enum {
-    MESSAGE_SIZE_MAX = 255, /* a node's message is truncated to this */
-    SLACK_MS = 5000,        /* allowance for a delayed gossip thread */
-    /* Serf's default for 65536 nodes is 16 s on a LAN, 40 s on a WAN */
-    QUERY_TIMEOUT_MS = 120 * 1000,
-};
+constexpr int MESSAGE_SIZE_MAX = 255; /* a node's message is truncated to this */
+constexpr int SLACK_MS = 5000;        /* allowance for a delayed gossip thread */
+/* Serf's default for 65536 nodes is 16 s on a LAN, 40 s on a WAN */
+constexpr int QUERY_TIMEOUT_MS = 120 * 1000;
 
 static_assert((int)RF_GOSSIP_KEYS_RELAYS_MAX == (int)RF_SERF_RELAY_FACTOR_MAX, "one limit");
 static_assert((int)RF_GOSSIP_KEY_TEXT_SIZE == (RF_KEY_SIZE_MAX + 2) / 3 * 4 + 1, "base64");

@@ -14,9 +14,7 @@
 #include "gossip/disk/keyring_file.h"
 #include "gossip/node/node.h"
 
-enum {
-    RELOAD_TIMEOUT_MS = 5000, /* the program's signal handling waits meanwhile */
-};
+constexpr int RELOAD_TIMEOUT_MS = 5000; /* the program's signal handling waits meanwhile */
 
 static const char *op_name(const struct rf_key_job *job)
 {

@@ -12,12 +12,10 @@
 #include "gossip/node/node.h"
 #include "gossip/table/weight_stats.h"
 
-enum {
-    POLL_MS = 20, /* polling interval for the end of the broadcast */
-    /* Time for a live member to receive the intent and refute it: two gossip rounds each way in a
-     * large cluster, at 0.5 s per round in the WAN profile. */
-    REFUTE_MS = 4000,
-};
+constexpr int POLL_MS = 20; /* polling interval for the end of the broadcast */
+/* Time for a live member to receive the intent and refute it: two gossip rounds each way in a
+ * large cluster, at 0.5 s per round in the WAN profile. */
+constexpr int REFUTE_MS = 4000;
 
 static int copy_name(const char *name, char ret_name[RF_GOSSIP_NAME_SIZE_MAX + 1],
                      struct rf_error *err)

@@ -87,7 +87,7 @@ struct rf_key_job {
     void *reload; /* the call waiting for a reload (rf_driver_call_end), or NULL */
 };
 
-enum { RF_KEY_JOBS_MAX = RF_SERF_KEY_REQUESTS_MAX + 4 /* plus a few reloads */ };
+constexpr int RF_KEY_JOBS_MAX = RF_SERF_KEY_REQUESTS_MAX + 4; /* plus a few reloads */
 
 /* See placement_check.c. Zeroed: nothing is checked. */
 struct rf_placement_check {
@@ -236,7 +236,7 @@ void rf_driver_wake(const struct rf_gossip *gossip);
  * RF_DRIVER_LATER and completes later through rf_driver_call_end. */
 typedef int rf_driver_run_call(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
                                struct rf_error *err);
-enum { RF_DRIVER_LATER = 1 };
+constexpr int RF_DRIVER_LATER = 1;
 
 /*
  * Runs `run` on the gossip thread, waits for it, and returns its code. `run` gets a copy of the

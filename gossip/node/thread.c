@@ -17,13 +17,12 @@
 #include "gossip/codec/tags.h"
 #include "gossip/node/member_list.h"
 
-enum {
-    EVENTS_MAX = 8,   /* per epoll_wait: each may be a push/pull, and timers must not starve */
-    ACCEPTS_MAX = 16, /* likewise */
-    /* Batches read before timers run: a full receive buffer (4 MiB by the kernel's accounting, at
-     * least 768 bytes per packet), such as after a pause. */
-    BATCHES_DUE_MAX = 8192 / RF_RECEIVER_BATCH,
-};
+/* per epoll_wait: each may be a push/pull, and timers must not starve */
+constexpr int EVENTS_MAX = 8;
+constexpr int ACCEPTS_MAX = 16; /* likewise */
+/* Batches read before timers run: a full receive buffer (4 MiB by the kernel's accounting, at
+ * least 768 bytes per packet), such as after a pause. */
+constexpr int BATCHES_DUE_MAX = 8192 / RF_RECEIVER_BATCH;
 
 #define DUE_MAX_NS                                                                 \
     UINT64_C(100000000) /* time limit for reading them: a fifth of a probe timeout \

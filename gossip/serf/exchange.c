@@ -78,7 +78,7 @@ static bool accept_push_pull(struct rf_serf *serf, const struct rf_address *from
 static bool accept_ping(struct rf_serf *serf, const struct rf_ping *ping, const uint8_t **ret_reply,
                         size_t *ret_reply_size)
 {
-    enum { ACK_SIZE_MAX = 64 };
+    constexpr int ACK_SIZE_MAX = 64;
     rf_serf_keep_announcing(serf); /* a registry may be verifying our claim: query/name_wait.c */
     uint8_t *bytes = malloc(ACK_SIZE_MAX);
     if (bytes == nullptr) {

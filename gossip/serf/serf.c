@@ -15,7 +15,7 @@
 
 /* Gossip rounds by which the leave intent precedes the dead message. If the queue is too busy for
  * that, the intent also travels with the direct notifications of gossip/swim/leave_ack.c. */
-enum { INTENT_ROUNDS = 5 };
+constexpr int INTENT_ROUNDS = 5;
 
 static const struct rf_serf_config profiles[] = {
     [RF_GOSSIP_LAN] = {RF_SERF_SETTINGS(RF_SETTING_LAN)},

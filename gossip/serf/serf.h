@@ -31,19 +31,21 @@
 #include "gossip/envelope/stream.h"
 #include "gossip/swim/swim.h"
 
-enum {
-    RF_SERF_MEMBERS_MAX = 262144,       /* in any status */
-    RF_SERF_INTENTS_MAX = 16384,        /* intents for unknown members, kept for 5 minutes */
-    RF_SERF_EVENT_SLOTS = 512,          /* Serf's EventBuffer and QueryBuffer */
-    RF_SERF_EVENT_BYTES_MAX = 1 << 20,  /* recent user events kept for push/pull: 512 of 2 KiB */
-    RF_SERF_JOIN_ADDRESSES_MAX = 16,    /* tried concurrently by one join */
-    RF_SERF_SLOT_EVENTS_MAX = 256,      /* user events, or queries, per Lamport time */
-    RF_SERF_VOTERS_MAX = 1024,          /* votes counted in a conflict over our name */
-    RF_SERF_OWN_QUERIES_MAX = 4,        /* our own queries in flight; only operators start them */
-    RF_SERF_KEY_REQUESTS_MAX = 16,      /* key requests waiting for the disk; more are rejected */
-    RF_SERF_RELAY_FACTOR_MAX = 5,       /* members that relay each response to a query of ours */
-    RF_SERF_FILTER_EXPR_SIZE_MAX = 256, /* longer regular expressions never match */
-};
+constexpr int RF_SERF_MEMBERS_MAX = 262144; /* in any status */
+constexpr int RF_SERF_INTENTS_MAX = 16384;  /* intents for unknown members, kept for 5 minutes */
+constexpr int RF_SERF_EVENT_SLOTS = 512;    /* Serf's EventBuffer and QueryBuffer */
+/* recent user events kept for push/pull: 512 of 2 KiB */
+constexpr int RF_SERF_EVENT_BYTES_MAX = 1 << 20;
+constexpr int RF_SERF_JOIN_ADDRESSES_MAX = 16; /* tried concurrently by one join */
+constexpr int RF_SERF_SLOT_EVENTS_MAX = 256;   /* user events, or queries, per Lamport time */
+constexpr int RF_SERF_VOTERS_MAX = 1024;       /* votes counted in a conflict over our name */
+/* our own queries in flight; only operators start them */
+constexpr int RF_SERF_OWN_QUERIES_MAX = 4;
+/* key requests waiting for the disk; more are rejected */
+constexpr int RF_SERF_KEY_REQUESTS_MAX = 16;
+/* members that relay each response to a query of ours */
+constexpr int RF_SERF_RELAY_FACTOR_MAX = 5;
+constexpr int RF_SERF_FILTER_EXPR_SIZE_MAX = 256; /* longer regular expressions never match */
 
 enum rf_serf_status { /* wire values */
                       RF_SERF_NONE,

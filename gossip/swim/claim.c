@@ -37,12 +37,14 @@
 #include "core/base/clock.h"
 #include "gossip/swim/private.h"
 
-enum {
-    TIMEOUT_MULT = 3, /* probe timeouts for the claimant; a lost SYN is retransmitted after 1 s */
-    MISSES_MAX = 2,   /* lost pings in a row that a claimant survives once it has answered */
-    RETRY_PART = 50,  /* a ping without a free stream is retried after 1/n of a probe interval */
-    RESERVED_STREAMS = 8, /* for the claimants of held names, which silent hosts must not delay */
-};
+/* probe timeouts for the claimant; a lost SYN is retransmitted after 1 s */
+constexpr int TIMEOUT_MULT = 3;
+/* lost pings in a row that a claimant survives once it has answered */
+constexpr int MISSES_MAX = 2;
+/* a ping without a free stream is retried after 1/n of a probe interval */
+constexpr int RETRY_PART = 50;
+/* for the claimants of held names, which silent hosts must not delay */
+constexpr int RESERVED_STREAMS = 8;
 
 enum state { CHECK_CLAIMANT, CHECK_HOLDER, HELD, CLOSED };
 

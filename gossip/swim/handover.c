@@ -9,7 +9,7 @@
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
-enum { REGISTRIES_MAX = 16 }; /* any others depend on gossip */
+constexpr int REGISTRIES_MAX = 16; /* any others depend on gossip */
 
 void rf_swim_send_to_registries(struct rf_swim *swim, const struct rf_message *messages,
                                 size_t count)

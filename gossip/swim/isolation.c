@@ -21,10 +21,9 @@
 #include "core/base/clock.h"
 #include "gossip/swim/private.h"
 
-enum {
-    TIMEOUT_MULT = 3,   /* length of a check; a lost SYN is retransmitted after 1 s */
-    REGISTRIES_MAX = 8, /* per check; other targets show whether only registries are gone */
-};
+constexpr int TIMEOUT_MULT = 3; /* length of a check; a lost SYN is retransmitted after 1 s */
+/* per check; other targets show whether only registries are gone */
+constexpr int REGISTRIES_MAX = 8;
 
 static uint64_t round_ns(const struct rf_swim *swim)
 {

@@ -12,12 +12,10 @@
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
-enum {
-    FIRST_PINGS = 16, /* pings in the first round; enough in a healthy cluster */
-    MORE_PINGS = 64,  /* pings in each later round: 300 members in 1 s */
-    PASSES = 3,       /* notifications per member at most, against packet loss */
-    ACKS_MIN = 12     /* acks needed to estimate the share of live members */
-};
+constexpr int FIRST_PINGS = 16; /* pings in the first round; enough in a healthy cluster */
+constexpr int MORE_PINGS = 64;  /* pings in each later round: 300 members in 1 s */
+constexpr int PASSES = 3;       /* notifications per member at most, against packet loss */
+constexpr int ACKS_MIN = 12;    /* acks needed to estimate the share of live members */
 
 void rf_swim_leave_ack_begin(struct rf_swim *swim, uint64_t now_ns, struct rf_slice intent)
 {

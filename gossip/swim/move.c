@@ -15,7 +15,7 @@
 #include "gossip/swim/private.h"
 
 /* The last round carries the new address. The earlier ones allow for a lost packet or two. */
-enum { ROUNDS_MIN = 4 };
+constexpr int ROUNDS_MIN = 4;
 
 /* Half of the transmit limit, and at least ROUNDS_MIN. */
 static uint32_t rounds_count(const struct rf_swim *swim)

@@ -30,23 +30,27 @@
 #include "gossip/table/recent_senders.h"
 #include "gossip/table/suspects.h"
 
-enum {
-    RF_SWIM_RELAYS_MAX = 512,       /* indirect pings in flight: 3 helpers per probe, 500 ms each */
-    RF_SWIM_MORE_PROBES_MAX = 128,  /* besides the regular probe; each lasts about a second */
-    RF_SWIM_TRANSMITS_MIN = 12,     /* for broadcasts that nothing waits for: send/packets.c */
-    RF_SWIM_REVERSE_SYNCS_MAX = 3,  /* push/pulls with unknown peers that ping us: send/reply.c */
-    RF_SWIM_CLAIMS_MAX = 4096,      /* claims in any state; this bounds them to about 3 MB */
-    RF_SWIM_CLAIM_STREAMS_MAX = 24, /* streams in flight to verify claims; one per claim */
-    RF_SWIM_OLD_ADDRESSES_MAX = 4,  /* former addresses of this node that are remembered */
-    RF_SWIM_ISOLATION_TARGETS_MAX = 16, /* nodes pinged in one isolation check: isolation.c */
-    /* Incarnations count refutations and updates, so legitimate values stay far below 2^31. Above
-     * that only small steps are accepted, which keeps a node's incarnation from being exhausted. */
-    RF_SWIM_INCARNATION_STEP_MAX = 1024,
-    /* Fits the largest message that is not a broadcast: an indirectPing with three names. */
-    RF_SWIM_MESSAGE_SIZE_MAX = 1280,
-    /* A member counts as certainly alive for this many probe intervals after its last packet. */
-    RF_SWIM_RECENT_INTERVALS = 3,
-};
+/* indirect pings in flight: 3 helpers per probe, 500 ms each */
+constexpr int RF_SWIM_RELAYS_MAX = 512;
+/* besides the regular probe; each lasts about a second */
+constexpr int RF_SWIM_MORE_PROBES_MAX = 128;
+/* for broadcasts that nothing waits for: send/packets.c */
+constexpr int RF_SWIM_TRANSMITS_MIN = 12;
+/* push/pulls with unknown peers that ping us: send/reply.c */
+constexpr int RF_SWIM_REVERSE_SYNCS_MAX = 3;
+constexpr int RF_SWIM_CLAIMS_MAX = 4096; /* claims in any state; this bounds them to about 3 MB */
+/* streams in flight to verify claims; one per claim */
+constexpr int RF_SWIM_CLAIM_STREAMS_MAX = 24;
+constexpr int RF_SWIM_OLD_ADDRESSES_MAX = 4; /* former addresses of this node that are remembered */
+/* nodes pinged in one isolation check: isolation.c */
+constexpr int RF_SWIM_ISOLATION_TARGETS_MAX = 16;
+/* Incarnations count refutations and updates, so legitimate values stay far below 2^31. Above
+ * that only small steps are accepted, which keeps a node's incarnation from being exhausted. */
+constexpr int RF_SWIM_INCARNATION_STEP_MAX = 1024;
+/* Fits the largest message that is not a broadcast: an indirectPing with three names. */
+constexpr int RF_SWIM_MESSAGE_SIZE_MAX = 1280;
+/* A member counts as certainly alive for this many probe intervals after its last packet. */
+constexpr int RF_SWIM_RECENT_INTERVALS = 3;
 
 /* Below this value, an incarnation may grow by any step. */
 #define RF_SWIM_INCARNATION_TRUSTED (UINT32_C(1) << 31)

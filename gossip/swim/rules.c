@@ -6,12 +6,14 @@
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
-enum {
-    RECENTLY_DEAD = 2,     /* dead nodes are notified for this many times gossip_to_the_dead_ns */
-    ACCUSED_AGAIN = 64,    /* suspicions rebroadcast per probe interval: two or three packets */
-    RETURN_INTERVALS = 10, /* probe intervals in which a returned node drops its old suspicions */
-    REFUTE_INTERVALS = 2,  /* probe intervals in which a node may refute a doubtful death */
-};
+/* dead nodes are notified for this many times gossip_to_the_dead_ns */
+constexpr int RECENTLY_DEAD = 2;
+/* suspicions rebroadcast per probe interval: two or three packets */
+constexpr int ACCUSED_AGAIN = 64;
+/* probe intervals in which a returned node drops its old suspicions */
+constexpr int RETURN_INTERVALS = 10;
+/* probe intervals in which a node may refute a doubtful death */
+constexpr int REFUTE_INTERVALS = 2;
 
 /* ---- helpers ---- */
 

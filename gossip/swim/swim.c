@@ -14,9 +14,7 @@
 #include "gossip/base/settings.h"
 #include "gossip/swim/private.h"
 
-enum {
-    OVERHEAD_MAX = 512, /* the longest label plus encryption take 302 */
-};
+constexpr int OVERHEAD_MAX = 512; /* the longest label plus encryption take 302 */
 
 static const struct rf_swim_config profiles[] = {
     [RF_GOSSIP_LAN] = {.tcp_timeout_ns = 10000 * RF_MS,

@@ -28,18 +28,19 @@
 #include "gossip/table/broadcast.h"
 #include "gossip/table/nodes.h"
 
-enum {
-    RF_SWIM_NODES_MAX = 65536,      /* default; a quarter of a registry's member limit */
-    RF_SWIM_EXCHANGES_MAX = 64,     /* outgoing streams: joins, push/pulls, TCP pings, reconnects */
-    RF_SWIM_GOSSIP_NODES_MAX = 32,  /* also bounds indirect checks; the profiles use up to 4 */
-    RF_SWIM_PACKET_SIZE_MIN = 1024, /* an alive message with full metadata must fit */
-    RF_SWIM_PACKET_SIZE_MAX = 8192, /* for packets that we fill; larger ones would fragment */
-    RF_SWIM_DIRECT_SIZE_MAX = 9216, /* for a user message sent directly */
-    RF_SWIM_OWN_NAME_SIZE_MAX = 128, /* the limit of Go peers that validate names */
-    RF_SWIM_USER_QUEUES = 3,         /* the Serf layer's intents, queries and events */
-    RF_SWIM_USER_QUEUE_MAX = 4096,   /* Serf's MaxQueueDepth */
-    RF_SWIM_INTENT_SIZE_MAX = 512,   /* a name of 255 bytes and three fields */
-};
+constexpr int RF_SWIM_NODES_MAX = 65536; /* default; a quarter of a registry's member limit */
+/* outgoing streams: joins, push/pulls, TCP pings, reconnects */
+constexpr int RF_SWIM_EXCHANGES_MAX = 64;
+/* also bounds indirect checks; the profiles use up to 4 */
+constexpr int RF_SWIM_GOSSIP_NODES_MAX = 32;
+constexpr int RF_SWIM_PACKET_SIZE_MIN = 1024; /* an alive message with full metadata must fit */
+/* for packets that we fill; larger ones would fragment */
+constexpr int RF_SWIM_PACKET_SIZE_MAX = 8192;
+constexpr int RF_SWIM_DIRECT_SIZE_MAX = 9216;  /* for a user message sent directly */
+constexpr int RF_SWIM_OWN_NAME_SIZE_MAX = 128; /* the limit of Go peers that validate names */
+constexpr int RF_SWIM_USER_QUEUES = 3;         /* the Serf layer's intents, queries and events */
+constexpr int RF_SWIM_USER_QUEUE_MAX = 4096;   /* Serf's MaxQueueDepth */
+constexpr int RF_SWIM_INTENT_SIZE_MAX = 512;   /* a name of 255 bytes and three fields */
 
 struct rf_swim_config {
     const char *name;          /* copied; 1..128 printable bytes */

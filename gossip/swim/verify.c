@@ -20,7 +20,7 @@
 #define DURATION_MAX_NS (60 * RF_S)    /* a node may refute every suspicion, but answer no probe */
 #define STEP_NS (20 * RF_MS)
 
-enum { REGISTRIES_MAX = 8 }; /* partners of one round of exchanges */
+constexpr int REGISTRIES_MAX = 8; /* partners of one round of exchanges */
 
 static void begin(struct rf_swim *swim, uint64_t now_ns)
 {

@@ -10,7 +10,7 @@
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
-enum { SCANS_MAX = 8 }; /* table scans per merged state, since a peer can invent nodes */
+constexpr int SCANS_MAX = 8; /* table scans per merged state, since a peer can invent nodes */
 
 /* Returns true if the state being merged appears to come from `node` itself, and not from another
  * node that knows it. */

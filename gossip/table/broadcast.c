@@ -18,9 +18,7 @@ struct rf_broadcast {
     uint8_t bytes[]; /* the message, then the name */
 };
 
-enum {
-    TAKE_MAX = 255, /* a compound's count is one byte */
-};
+constexpr int TAKE_MAX = 255; /* a compound's count is one byte */
 
 void rf_broadcast_init(struct rf_broadcast_queue *queue, size_t count_max, size_t size_max,
                        uint64_t seed)

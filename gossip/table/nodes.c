@@ -9,7 +9,7 @@
 #include "core/base/assert.h"
 #include "core/base/grow.h"
 
-enum { PICKS_MAX = 64 };
+constexpr int PICKS_MAX = 64;
 
 void rf_node_table_init(struct rf_node_table *table, size_t count_max, uint64_t seed)
 {

@@ -58,7 +58,7 @@ static inline const struct rf_address *rf_node_destination(const struct rf_node 
 }
 
 /* Maximum number of nodes examined per address, since a peer can invent names. */
-enum { RF_NODES_AT_MAX = 16 };
+constexpr int RF_NODES_AT_MAX = 16;
 
 struct rf_node_table {
     struct rf_name_table names;

@@ -14,7 +14,7 @@
 #include "core/encoding/address.h"
 #include "gossip/table/names.h"
 
-enum { RF_PREVIOUS_NODES_MAX = 65536 /* far more than needed to find a live one */ };
+constexpr int RF_PREVIOUS_NODES_MAX = 65536; /* far more than needed to find a live one */
 
 struct rf_previous_node {
     struct rf_name_link link; /* must be first */

@@ -12,7 +12,7 @@ struct rf_probe_position {
     struct rf_node *node;
 };
 
-enum { NAME_HASH_SEED = 0x7377696d /* arbitrary, but equal on all nodes */ };
+constexpr int NAME_HASH_SEED = 0x7377696d; /* arbitrary, but equal on all nodes */
 
 static int compare(const void *a, const void *b)
 {

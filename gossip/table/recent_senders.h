@@ -8,7 +8,7 @@
 
 #include "gossip/table/nodes.h"
 
-enum { RF_RECENT_SENDERS_MAX = 16 };
+constexpr int RF_RECENT_SENDERS_MAX = 16;
 
 /* A zeroed struct is empty. */
 struct rf_recent_senders {

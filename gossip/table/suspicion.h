@@ -12,7 +12,7 @@
 
 #include "core/base/slice.h"
 
-enum { RF_SUSPICION_CONFIRMATIONS_MAX = 8 }; /* upper bound of k = SuspicionMult - 2 */
+constexpr int RF_SUSPICION_CONFIRMATIONS_MAX = 8; /* upper bound of k = SuspicionMult - 2 */
 
 struct rf_suspicion_params {
     uint32_t k; /* confirmations needed to reach min_ns */

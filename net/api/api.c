@@ -5,10 +5,8 @@
 #include "net/api/grpc/grpc.h"
 #include "net/api/routes.h"
 
-enum {
-    CALL_WORK_SIZE = 64,    /* the fixed cost of a call, in bytes of its turn */
-    WORK_PER_JSON_BYTE = 4, /* of a request */
-};
+constexpr int CALL_WORK_SIZE = 64;    /* the fixed cost of a call, in bytes of its turn */
+constexpr int WORK_PER_JSON_BYTE = 4; /* of a request */
 
 static bool is_protobuf(const struct rf_rpc_request *request)
 {

@@ -597,7 +597,7 @@ static size_t part_size(const struct rf_rpc_reply *reply)
  * has more members. */
 static bool continue_group(struct rf_rpc *call, const struct rf_group *group, const char *after)
 {
-    enum { WORK_PER_MEMBER = 16 };
+    constexpr int WORK_PER_MEMBER = 16;
     struct listing *listing = call->state;
     struct rf_writer *out = &call->reply.body;
     struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(after), 0);

@@ -27,7 +27,7 @@
 #define MEMBER "/v1/groups/{group}/members/{id}"
 #define ROUTE_SETTINGS "query, header, cookie, segment, missing, allow, zone, spread, cost, across"
 
-enum { LEGACY = RF_ROUTE_LEGACY | RF_ROUTE_GROUP_IN_QUERY };
+constexpr int LEGACY = RF_ROUTE_LEGACY | RF_ROUTE_GROUP_IN_QUERY;
 
 /* Searched in order, so the hot routes come first. net/api/v1/openapi.json describes each one. */
 const struct rf_route rf_routes[] = {

@@ -11,13 +11,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum {
-    RF_BUFFER_SMALL_SIZE = 4 * 1024, /* including the header: one page */
-    RF_BUFFER_MEDIUM_SIZE = 20 * 1024,
-    RF_BUFFER_LARGE_SIZE = 64 * 1024 + 64, /* the header and the largest page of a list */
-    RF_BUFFER_CLASSES_COUNT = 3,
-    RF_BUFFERS_SPARE_MAX = 64, /* cached per class: 6 MiB per worker */
-};
+constexpr int RF_BUFFER_SMALL_SIZE = 4 * 1024; /* including the header: one page */
+constexpr int RF_BUFFER_MEDIUM_SIZE = 20 * 1024;
+constexpr int RF_BUFFER_LARGE_SIZE = 64 * 1024 + 64; /* the header and the largest page of a list */
+constexpr int RF_BUFFER_CLASSES_COUNT = 3;
+constexpr int RF_BUFFERS_SPARE_MAX = 64; /* cached per class: 6 MiB per worker */
 
 #define RF_LOW_BUFFERS_TEXT \
     "this registry is low on buffers; retry later, or raise -max-buffer-memory"

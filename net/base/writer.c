@@ -7,11 +7,9 @@
 #include "core/base/assert.h"
 #include "core/base/text.h"
 
-enum {
-    FORMAT_SIZE = 512,
-    /* Above the largest list of one group, and well within a buffer's 32-bit offsets. */
-    WRITER_SIZE_MAX = 256 * 1024 * 1024,
-};
+constexpr int FORMAT_SIZE = 512;
+/* Above the largest list of one group, and well within a buffer's 32-bit offsets. */
+constexpr int WRITER_SIZE_MAX = 256 * 1024 * 1024;
 
 bool rf_writer_grow(struct rf_writer *writer, size_t size)
 {

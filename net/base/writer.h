@@ -16,7 +16,7 @@
 #include "net/base/buffer.h"
 
 /* The capacity of a writer while the pool is critical. */
-enum { RF_WRITER_CRITICAL_SIZE_MAX = RF_BUFFER_SMALL_SIZE - sizeof(struct rf_buffer) };
+constexpr int RF_WRITER_CRITICAL_SIZE_MAX = RF_BUFFER_SMALL_SIZE - sizeof(struct rf_buffer);
 
 /* To initialize, zero it and set `pool`. */
 struct rf_writer {
@@ -90,7 +90,7 @@ void rf_write_json(struct rf_writer *writer, const char *before, const char *tex
 /* Call it before each item of a JSON array: a comma, unless the array has just begun. */
 void rf_write_comma(struct rf_writer *writer);
 
-enum { RF_DECIMAL_SIZE = 21 };
+constexpr int RF_DECIMAL_SIZE = 21;
 
 /* Writes a number and a NUL, several times faster than snprintf. Returns a pointer to the NUL. */
 char *rf_decimal(char *text, uint64_t number);

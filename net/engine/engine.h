@@ -20,16 +20,14 @@
 #include "core/base/assert.h"
 #include "core/base/error.h"
 
-enum {
-    /* One receive buffer, about 200 requests. A batch is at most one buffer, so this bounds the
-     * length of an epoch section and the delay for other connections. */
-    RF_ENGINE_BUFFER_SIZE = 8 * 1024,
-    /* Provided buffers per io_uring worker, 2 MiB in total. Must be a power of two. */
-    RF_ENGINE_BUFFERS_COUNT = 256,
-    RF_ENGINE_BATCH_MAX = 256, /* epoll events per wait */
-    /* Accepts per epoll wait, so that a connection storm cannot starve existing connections. */
-    RF_ENGINE_ACCEPTS_MAX = 64,
-};
+/* One receive buffer, about 200 requests. A batch is at most one buffer, so this bounds the
+ * length of an epoch section and the delay for other connections. */
+constexpr int RF_ENGINE_BUFFER_SIZE = 8 * 1024;
+/* Provided buffers per io_uring worker, 2 MiB in total. Must be a power of two. */
+constexpr int RF_ENGINE_BUFFERS_COUNT = 256;
+constexpr int RF_ENGINE_BATCH_MAX = 256; /* epoll events per wait */
+/* Accepts per epoll wait, so that a connection storm cannot starve existing connections. */
+constexpr int RF_ENGINE_ACCEPTS_MAX = 64;
 
 enum rf_engine_kind { RF_ENGINE_URING, RF_ENGINE_EPOLL };
 

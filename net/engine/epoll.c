@@ -21,13 +21,11 @@
 #include "core/base/clock.h"
 #include "core/os/file.h"
 
-enum {
-    STATE_RECEIVING = 1 << 0, /* not paused */
-    STATE_SENDING = 1 << 1,   /* waits for EPOLLOUT; send_data and send_size are set */
-    STATE_ENDED = 1 << 2,     /* EOF or an error was received */
-    STATE_CLOSED = 1 << 3,
-    STATE_DUE = 1 << 4, /* in the list of due events */
-};
+constexpr int STATE_RECEIVING = 1 << 0; /* not paused */
+constexpr int STATE_SENDING = 1 << 1;   /* waits for EPOLLOUT; send_data and send_size are set */
+constexpr int STATE_ENDED = 1 << 2;     /* EOF or an error was received */
+constexpr int STATE_CLOSED = 1 << 3;
+constexpr int STATE_DUE = 1 << 4; /* in the list of due events */
 
 struct engine {
     struct rf_engine base; /* first */

@@ -27,34 +27,30 @@
 #include "core/os/file.h"
 #include "net/engine/uring_ring.h"
 
-enum {
-    ENTRIES_COUNT = 512, /* size of the submission queue */
-    /* Quiet sends that may hold their buffers (1 MiB) until the next event. With more, the wait
-     * that submits them does not block. */
-    QUIET_HELD_MAX = 16,
-    /* A multishot receive takes all pending data, up to megabytes, before other clients are served.
-     * So a socket without `wants_bulk` gets one only after this many consecutive short receives. */
-    MULTISHOT_AFTER = 8,
-    NO_BUFFER = -1,
-};
+constexpr int ENTRIES_COUNT = 512; /* size of the submission queue */
+/* Quiet sends that may hold their buffers (1 MiB) until the next event. With more, the wait
+ * that submits them does not block. */
+constexpr int QUIET_HELD_MAX = 16;
+/* A multishot receive takes all pending data, up to megabytes, before other clients are served.
+ * So a socket without `wants_bulk` gets one only after this many consecutive short receives. */
+constexpr int MULTISHOT_AFTER = 8;
+constexpr int NO_BUFFER = -1;
 
-enum {                           /* socket->state */
-       STATE_RECEIVING = 1 << 0, /* not paused */
-       STATE_ARMED = 1 << 1,     /* a receive is in the kernel */
-       STATE_ENDED = 1 << 2,     /* EOF or an error was received */
-       STATE_CLOSED = 1 << 3,
-       STATE_SENDING = 1 << 4,
-       STATE_CANCELLING = 1 << 5, /* the armed receive is being cancelled */
-       STATE_QUIET = 1 << 6,      /* the send is not awaited */
-       STATE_FAILED = 1 << 7,     /* a quiet send failed with due_result */
-};
+/* socket->state */
+constexpr int STATE_RECEIVING = 1 << 0; /* not paused */
+constexpr int STATE_ARMED = 1 << 1;     /* a receive is in the kernel */
+constexpr int STATE_ENDED = 1 << 2;     /* EOF or an error was received */
+constexpr int STATE_CLOSED = 1 << 3;
+constexpr int STATE_SENDING = 1 << 4;
+constexpr int STATE_CANCELLING = 1 << 5; /* the armed receive is being cancelled */
+constexpr int STATE_QUIET = 1 << 6;      /* the send is not awaited */
+constexpr int STATE_FAILED = 1 << 7;     /* a quiet send failed with due_result */
 
-enum { /* socket->todo */
-       TODO_RECEIVE = 1 << 0,
-       TODO_CANCEL = 1 << 1,
-       TODO_SEND = 1 << 2,
-       TODO_LISTED = 1 << 3, /* in engine->todo */
-};
+/* socket->todo */
+constexpr int TODO_RECEIVE = 1 << 0;
+constexpr int TODO_CANCEL = 1 << 1;
+constexpr int TODO_SEND = 1 << 2;
+constexpr int TODO_LISTED = 1 << 3; /* in engine->todo */
 
 /* The low bits of user_data give the operation; the other bits are the socket's address. */
 enum tag {

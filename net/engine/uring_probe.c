@@ -15,7 +15,8 @@
 #include "net/engine/engine.h"
 #include "net/engine/uring_ring.h"
 
-enum { PROBE_ENTRIES = 8, PROBE_BUFFER_SIZE = 64 };
+constexpr int PROBE_ENTRIES = 8;
+constexpr int PROBE_BUFFER_SIZE = 64;
 
 struct probe {
     struct io_uring ring;
@@ -119,7 +120,8 @@ done:
 static int send_quietly(struct io_uring *ring, int fd, const uint8_t *data, size_t size,
                         bool *ret_is_quiet)
 {
-    enum { SEND = 1, LAST = 2 };
+    constexpr int SEND = 1;
+    constexpr int LAST = 2;
     struct io_uring_sqe *sqe = io_uring_get_sqe(ring);
     RF_ASSERT(sqe != nullptr);
     io_uring_prep_send(sqe, fd, data, size, MSG_NOSIGNAL | MSG_WAITALL | MSG_DONTWAIT);

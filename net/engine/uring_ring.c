@@ -14,10 +14,8 @@
 #define IORING_ENTER_NO_IOWAIT (1U << 7)
 #endif
 
-enum {
-    CQES_PER_SQE = 4, /* one multishot SQE posts many CQEs */
-    PRECISE_TIMEOUT_MAX_MS = 100,
-};
+constexpr int CQES_PER_SQE = 4; /* one multishot SQE posts many CQEs */
+constexpr int PRECISE_TIMEOUT_MAX_MS = 100;
 
 int rf_uring_init(struct io_uring *ring, unsigned entries, bool defers_task_work)
 {

@@ -14,15 +14,15 @@
 #include "core/base/text.h"
 #include "core/lease/rules.h"
 
-enum {
-    /* The minimum time between two reads of the list of members to check. Each read holds the
-     * shared lock for a time proportional to the number of checks. */
-    LIST_INTERVAL_MS = 100,
-    /* The minimum time between two scans of `idle`. Each scan visits every check in that list. */
-    SCAN_INTERVAL_MS = 10,
-    IDLE_INTERVAL_MS = 1000,   /* the longest sleep; the thread must report to the watchdog */
-    LINES_PER_MINUTE_MAX = 60, /* limits the log, since an outage may fail thousands of checks */
-};
+/* The minimum time between two reads of the list of members to check. Each read holds the
+ * shared lock for a time proportional to the number of checks. */
+constexpr int LIST_INTERVAL_MS = 100;
+/* The minimum time between two scans of `idle`. Each scan visits every check in that list. */
+constexpr int SCAN_INTERVAL_MS = 10;
+/* the longest sleep; the thread must report to the watchdog */
+constexpr int IDLE_INTERVAL_MS = 1000;
+/* limits the log, since an outage may fail thousands of checks */
+constexpr int LINES_PER_MINUTE_MAX = 60;
 
 struct checked {
     struct rf_map_key key;

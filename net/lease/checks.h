@@ -11,13 +11,12 @@
 #include "net/lease/probes.h"
 #include "net/outbound/check/check.h"
 
-enum {
-    RF_CHECKS_OPEN_MAX = 256, /* the limit on checks that run at once; further checks must wait */
-    /* How many of the running checks may be for members that are already failing. */
-    RF_CHECKS_FAILING_MAX = RF_CHECKS_OPEN_MAX / 2,
-    RF_CHECKS_FDS_MAX =
-        RF_CHECKS_OPEN_MAX * RF_CHECK_FDS_MAX + RF_CHECK_LOOKUPS_MAX * 2 + RF_PROBES_MAX * 2,
-};
+/* the limit on checks that run at once; further checks must wait */
+constexpr int RF_CHECKS_OPEN_MAX = 256;
+/* How many of the running checks may be for members that are already failing. */
+constexpr int RF_CHECKS_FAILING_MAX = RF_CHECKS_OPEN_MAX / 2;
+constexpr int RF_CHECKS_FDS_MAX =
+    RF_CHECKS_OPEN_MAX * RF_CHECK_FDS_MAX + RF_CHECK_LOOKUPS_MAX * 2 + RF_PROBES_MAX * 2;
 
 /* The caller allocates and zeroes this struct. Only `probes` may be used outside the check
  * thread. */

@@ -15,13 +15,12 @@
 #include "core/os/file.h"
 #include "core/os/resolver.h"
 
-enum {
-    OPEN_ROUNDS = RF_HOSTS_ROUNDS_PER_S, /* how long a probe waits for its answer */
-    SOCKETS_MAX = OPEN_ROUNDS * RF_HOSTS_PROBES_MAX,
-    LOOKUPS_MAX = 16, /* each has a thread, and up to two descriptors */
-    RESOLVE_ROUNDS = 30 * RF_HOSTS_ROUNDS_PER_S,
-    FORGET_ROUNDS = 10 * RESOLVE_ROUNDS, /* a name that is not probed for this long is removed */
-};
+constexpr int OPEN_ROUNDS = RF_HOSTS_ROUNDS_PER_S; /* how long a probe waits for its answer */
+constexpr int SOCKETS_MAX = OPEN_ROUNDS * RF_HOSTS_PROBES_MAX;
+constexpr int LOOKUPS_MAX = 16; /* each has a thread, and up to two descriptors */
+constexpr int RESOLVE_ROUNDS = 30 * RF_HOSTS_ROUNDS_PER_S;
+/* a name that is not probed for this long is removed */
+constexpr int FORGET_ROUNDS = 10 * RESOLVE_ROUNDS;
 
 /* A host that is known by a DNS name. If a lookup fails, the name keeps its last addresses,
  * because the name of a dead host often disappears with it. */

@@ -14,10 +14,9 @@
 #include "core/lease/codec.h"
 #include "core/lease/marks.h"
 
-enum {
-    AGE_INTERVAL_S = 60,
-    CLOCK_STEP_MS = 10 * 1000, /* a smaller step does not matter, because marks last for days */
-};
+constexpr int AGE_INTERVAL_S = 60;
+/* a smaller step does not matter, because marks last for days */
+constexpr int CLOCK_STEP_MS = 10 * 1000;
 
 /* ---- requests ---- */
 

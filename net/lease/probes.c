@@ -12,16 +12,14 @@
 #include "core/os/connect.h"
 #include "core/os/file.h"
 
-enum {
-    TIMEOUT_MS = 1000, /* for a whole probe, including its name lookup */
-    REPETITIONS_COUNT = 5,
-    REPETITION_PAUSE_MS = 400,
-    REPEATING_MAX = RF_PROBES_MAX / 4,
-};
+constexpr int TIMEOUT_MS = 1000; /* for a whole probe, including its name lookup */
+constexpr int REPETITIONS_COUNT = 5;
+constexpr int REPETITION_PAUSE_MS = 400;
+constexpr int REPEATING_MAX = RF_PROBES_MAX / 4;
 
 static const unsigned attempts_ms[] = {0, 2, 10, 30, 80};
 
-enum { ATTEMPTS_COUNT = sizeof(attempts_ms) / sizeof(attempts_ms[0]) };
+constexpr int ATTEMPTS_COUNT = sizeof(attempts_ms) / sizeof(attempts_ms[0]);
 
 void rf_probes_add(struct rf_probes *probes, struct rf_pending_write *write)
 {

@@ -22,12 +22,11 @@
 #include "net/lease/backend.h"
 #include "net/lease/shared.h"
 
-enum {
-    RF_PROBES_MAX = 64, /* the limit on concurrent probes; each has a socket or a name lookup */
-    /* The maximum number of queued probes, and of queued repetitions. While a queue is full,
-     * further members are not probed, so their leases last until the TTL expires. */
-    RF_PROBES_WAITING_MAX = 4096,
-};
+/* the limit on concurrent probes; each has a socket or a name lookup */
+constexpr int RF_PROBES_MAX = 64;
+/* The maximum number of queued probes, and of queued repetitions. While a queue is full,
+ * further members are not probed, so their leases last until the TTL expires. */
+constexpr int RF_PROBES_WAITING_MAX = 4096;
 
 struct rf_probe {
     struct rf_pending_write *write; /* NULL: the slot is free */

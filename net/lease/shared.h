@@ -40,16 +40,16 @@
 
 RF_COUNTERS_STRUCT(rf_lease_counters, RF_LEASE_COUNTERS);
 
-enum { RF_LEASE_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_LEASE_COUNTERS) };
+constexpr int RF_LEASE_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_LEASE_COUNTERS);
 
 extern const struct rf_counter_info rf_lease_counters_info[RF_LEASE_COUNTERS_COUNT];
 
 /* RF_THREAD_STREAMS is the peer thread (net/peer/streams.c). */
 enum rf_lease_thread { RF_THREAD_RECONCILER, RF_THREAD_STREAMS, RF_THREAD_CHECKS };
 
-enum { RF_LEASE_THREADS_COUNT = RF_THREAD_CHECKS + 1 };
+constexpr int RF_LEASE_THREADS_COUNT = RF_THREAD_CHECKS + 1;
 
-enum { RF_LEASE_BACKENDS_MAX = 2 };
+constexpr int RF_LEASE_BACKENDS_MAX = 2;
 
 struct rf_lease_shared {
     struct rf_lease_counters counters;

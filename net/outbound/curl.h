@@ -78,7 +78,7 @@ bool rf_transfer_use_files(struct rf_transfer *transfer, const struct rf_tls_fil
 /* A numeric CURLINFO_ value, or 0 if there is none. */
 long rf_transfer_info(const struct rf_transfer *transfer, CURLINFO info);
 
-enum { RF_TRANSFERS_FDS_MAX = 4 };
+constexpr int RF_TRANSFERS_FDS_MAX = 4;
 
 /* Waits until a transfer can advance, one of `fds` is readable, or rf_clock_ns reaches `until_ns`.
  * `multi` may be NULL. It may return early, and `revents` has no meaning afterwards. */

@@ -14,7 +14,7 @@
  * The body is read and discarded, because closing a socket with unread data resets the connection,
  * which many servers log as an error. A longer response is truncated.
  */
-enum { RESPONSE_SIZE_MAX = 256 * 1024 };
+constexpr int RESPONSE_SIZE_MAX = 256 * 1024;
 
 /* ---- requests ---- */
 
@@ -104,7 +104,8 @@ static size_t read_header(const char *line, size_t item_size, size_t count, void
 static int read_trace(CURL *easy, curl_infotype type, const char *bytes, size_t size, void *context)
 {
     (void)easy;
-    enum { CERTIFICATE_REQUEST = 13, HEADER_SIZE = 4 };
+    constexpr int CERTIFICATE_REQUEST = 13;
+    constexpr int HEADER_SIZE = 4;
     ((struct rf_http_request *)context)->is_asked_for_certificate |=
         type == CURLINFO_SSL_DATA_IN && size > HEADER_SIZE && bytes[0] == CERTIFICATE_REQUEST;
     return 0;
@@ -266,7 +267,8 @@ void rf_http_request_free(struct rf_http_request *request)
 
 /* ---- a blocking call ---- */
 
-enum { CALL_BODY_SIZE_MAX = 1 << 30, CALL_URL_SIZE = 4096 };
+constexpr int CALL_BODY_SIZE_MAX = 1 << 30;
+constexpr int CALL_URL_SIZE = 4096;
 
 static size_t keep(const char *bytes, size_t item_size, size_t count, void *body)
 {

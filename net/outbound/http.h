@@ -14,7 +14,7 @@
 #include "core/value/check_target.h"
 #include "net/outbound/curl.h"
 
-enum { RF_HTTP_FDS_MAX = 2 }; /* opened by libcurl per request, besides the caller's socket */
+constexpr int RF_HTTP_FDS_MAX = 2; /* opened by libcurl per request, besides the caller's socket */
 
 struct rf_http_request;
 

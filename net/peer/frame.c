@@ -8,7 +8,10 @@
 #include "core/encoding/bytes.h"
 #include "gossip/gossip.h"
 
-enum { MAGIC_SIZE = 3, PLAIN = 0, ENCRYPTED = 1, POSITION_SIZE = 2 * RF_PEER_PREFACE_SIZE + 8 };
+constexpr int MAGIC_SIZE = 3;
+constexpr int PLAIN = 0;
+constexpr int ENCRYPTED = 1;
+constexpr int POSITION_SIZE = 2 * RF_PEER_PREFACE_SIZE + 8;
 
 static const uint8_t magic[MAGIC_SIZE] = {RF_GOSSIP_PEER_STREAM_BYTE, 'R', 'P'};
 

@@ -20,15 +20,13 @@
 /* A registry announces its protocol version with this text, in the gossip tag RF_PEER_TAG. */
 #define RF_PEER_VERSION_TEXT "3"
 
-enum {
-    RF_PEER_VERSION = 3,
-    RF_PEER_PREFACE_SIZE = 20,
-    RF_PEER_HEADER_SIZE = 5,
-    RF_PEER_OVERHEAD = RF_PEER_HEADER_SIZE + RF_CRYPT_OVERHEAD,
-    RF_PEER_FRAME_SIZE_MAX = RF_LEASES_MESSAGE_SIZE_MAX + RF_PEER_OVERHEAD,
-    /* The first frame has a small size limit, because the sender is not authenticated yet. */
-    RF_PEER_HELLO_SIZE_MAX = 2048,
-};
+constexpr int RF_PEER_VERSION = 3;
+constexpr int RF_PEER_PREFACE_SIZE = 20;
+constexpr int RF_PEER_HEADER_SIZE = 5;
+constexpr int RF_PEER_OVERHEAD = RF_PEER_HEADER_SIZE + RF_CRYPT_OVERHEAD;
+constexpr int RF_PEER_FRAME_SIZE_MAX = RF_LEASES_MESSAGE_SIZE_MAX + RF_PEER_OVERHEAD;
+/* The first frame has a small size limit, because the sender is not authenticated yet. */
+constexpr int RF_PEER_HELLO_SIZE_MAX = 2048;
 
 /* One end of a stream. */
 struct rf_peer_framing {

@@ -21,23 +21,21 @@
 #include "core/os/connect.h"
 #include "net/peer/frame.h"
 
-enum {
-    DIAL_INTERVAL_MS = 300,
-    /* The interval for dialing a failed registry once the number of connected registries has
-     * reached the cluster size. The failed registry has then probably been replaced. This is also
-     * the pause before a reachable seed is tested again. */
-    DIAL_INTERVAL_IDLE_MS = 5000,
-    /* TCP waits 1 s before it retransmits a lost SYN. Dialing again is just as fast, so a longer
-     * timeout would gain nothing. */
-    CONNECT_TIMEOUT_MS = 1000,
-    HANDSHAKE_TIMEOUT_MS = 2000,
-    /* hint_gossip asks gossip to contact the same peer at most once in this interval. */
-    RECONNECT_INTERVAL_MS = 1000,
-    REJECTION_LOG_INTERVAL_S = 10,
-    /* The most frames sent to one peer in a row, so that a large transfer does not delay the other
-     * peers. */
-    FRAMES_PER_TURN = 16,
-};
+constexpr int DIAL_INTERVAL_MS = 300;
+/* The interval for dialing a failed registry once the number of connected registries has
+ * reached the cluster size. The failed registry has then probably been replaced. This is also
+ * the pause before a reachable seed is tested again. */
+constexpr int DIAL_INTERVAL_IDLE_MS = 5000;
+/* TCP waits 1 s before it retransmits a lost SYN. Dialing again is just as fast, so a longer
+ * timeout would gain nothing. */
+constexpr int CONNECT_TIMEOUT_MS = 1000;
+constexpr int HANDSHAKE_TIMEOUT_MS = 2000;
+/* hint_gossip asks gossip to contact the same peer at most once in this interval. */
+constexpr int RECONNECT_INTERVAL_MS = 1000;
+constexpr int REJECTION_LOG_INTERVAL_S = 10;
+/* The most frames sent to one peer in a row, so that a large transfer does not delay the other
+ * peers. */
+constexpr int FRAMES_PER_TURN = 16;
 
 struct connection {
     int fd;

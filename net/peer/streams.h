@@ -13,16 +13,14 @@
 #include "gossip/gossip.h"
 #include "net/lease/shared.h"
 
-enum {
-    /* The maximum number of unfinished handshakes. It applies separately to incoming and to
-     * outgoing connections. */
-    RF_PEER_HANDSHAKES_MAX = 32,
-    RF_PEER_FDS_MAX = RF_LEASES_STREAMS_MAX + 2 * RF_PEER_HANDSHAKES_MAX,
-    /* The capacity of struct rf_gossip_registries. It is about twice the largest cluster size,
-     * because gossip still lists a failed registry for some time after its replacement has
-     * joined. */
-    RF_GOSSIP_REGISTRIES_MAX = 64,
-};
+/* The maximum number of unfinished handshakes. It applies separately to incoming and to
+ * outgoing connections. */
+constexpr int RF_PEER_HANDSHAKES_MAX = 32;
+constexpr int RF_PEER_FDS_MAX = RF_LEASES_STREAMS_MAX + 2 * RF_PEER_HANDSHAKES_MAX;
+/* The capacity of struct rf_gossip_registries. It is about twice the largest cluster size,
+ * because gossip still lists a failed registry for some time after its replacement has
+ * joined. */
+constexpr int RF_GOSSIP_REGISTRIES_MAX = 64;
 
 struct rf_gossip_registry {
     char name[RF_NAME_SIZE_MAX + 1];

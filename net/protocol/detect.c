@@ -13,7 +13,7 @@
 static_assert((int)RF_DETECT_SIZE_MAX == (int)RF_WIRE_PREFACE_SIZE, "the preface decides");
 static_assert((int)RF_DETECT_SIZE_MAX >= (int)RF_GOSSIP_FIRST_SIZE_MAX, "a join is recognised");
 
-enum { METHOD_SIZE_MIN = 3 };
+constexpr int METHOD_SIZE_MIN = 3;
 
 /* HTTP begins with an upper-case method. TLS is also routed to HTTP/1.1, whose reply makes clients
  * print a useful error. Returns the same as rf_detect. */

@@ -9,7 +9,7 @@
 
 struct rf_protocol;
 
-enum { RF_DETECT_SIZE_MAX = 8 }; /* always enough to decide: the binary preface */
+constexpr int RF_DETECT_SIZE_MAX = 8; /* always enough to decide: the binary preface */
 
 /* Returns false if more than `size` bytes are needed, which never happens from RF_DETECT_SIZE_MAX
  * on. Otherwise sets *ret_protocol, to NULL if the protocol is unknown. */

@@ -27,9 +27,9 @@ struct rf_peer {
 /* How long a stopping server still serves requests after announcing the stop. A busy client may
  * write its calls seconds before it reads. The registry allows 5 s for the stop, and closing takes
  * up to 1 s. */
-enum { RF_DRAIN_MS = 3000 };
+constexpr int RF_DRAIN_MS = 3000;
 
-enum { RF_CLOSE_NOTICE_SIZE_MAX = 64 };
+constexpr int RF_CLOSE_NOTICE_SIZE_MAX = 64;
 
 enum rf_protocol_status {
     RF_PROTOCOL_NEED_INPUT,  /* needs `need` bytes of unconsumed input; 0: an unknown amount */

@@ -25,37 +25,35 @@
 #include "core/reconcile/transitions.h"
 #include "net/store/history_file.h"
 
-enum {
-    /* How often to retry freeing a replaced catalog. Readers release it within microseconds. */
-    RECLAIM_INTERVAL_MS = 1,
-    RETRY_INTERVAL_MS = 1000, /* the delay before a retry after a failed allocation */
-    /* The reconciler leaves out a member if another source has one with the same group and id. To
-     * try adding the member again, this thread fetches a snapshot of the member's source. This is
-     * the minimum time between two of those snapshots. */
-    OMISSIONS_INTERVAL_MS = 10000,
-    /* The minimum time between the snapshots with which a source takes over groups. */
-    TAKEOVER_INTERVAL_MS = 100,
-    TICK_INTERVAL_MS = 1000,
-    TRIM_AFTER_MS = 1000,
-    REBUILD_LOG_PAUSE_S = 60,
-    FAILURE_LINES_PER_MINUTE_MAX = 10,
-    /* An improvement of the cluster state, such as from stale to current, waits at most this long
-     * for large rings to be built. Without a limit, constant changes could postpone it forever. */
-    LARGE_WAIT_MS = 5000,
-    /* The same for deferred groups. These stay stale if the wait ends, so it only has to prevent
-     * alarms about a short backlog. */
-    DEFERRED_WAIT_MS = 1000,
+/* How often to retry freeing a replaced catalog. Readers release it within microseconds. */
+constexpr int RECLAIM_INTERVAL_MS = 1;
+constexpr int RETRY_INTERVAL_MS = 1000; /* the delay before a retry after a failed allocation */
+/* The reconciler leaves out a member if another source has one with the same group and id. To
+ * try adding the member again, this thread fetches a snapshot of the member's source. This is
+ * the minimum time between two of those snapshots. */
+constexpr int OMISSIONS_INTERVAL_MS = 10000;
+/* The minimum time between the snapshots with which a source takes over groups. */
+constexpr int TAKEOVER_INTERVAL_MS = 100;
+constexpr int TICK_INTERVAL_MS = 1000;
+constexpr int TRIM_AFTER_MS = 1000;
+constexpr int REBUILD_LOG_PAUSE_S = 60;
+constexpr int FAILURE_LINES_PER_MINUTE_MAX = 10;
+/* An improvement of the cluster state, such as from stale to current, waits at most this long
+ * for large rings to be built. Without a limit, constant changes could postpone it forever. */
+constexpr int LARGE_WAIT_MS = 5000;
+/* The same for deferred groups. These stay stale if the wait ends, so it only has to prevent
+ * alarms about a short backlog. */
+constexpr int DEFERRED_WAIT_MS = 1000;
 
-    /* The most events taken from one source for one catalog. Without a limit, a steady stream of
-     * events could postpone the publication forever. */
-    EVENTS_PER_CATALOG_MAX = 4096,
+/* The most events taken from one source for one catalog. Without a limit, a steady stream of
+ * events could postpone the publication forever. */
+constexpr int EVENTS_PER_CATALOG_MAX = 4096;
 
-    /* Rings with at least this many points are built on a helper thread. A smaller one delays all
-     * other groups by up to about 5 ms in crc32, and 0.9 s in uhashring with hash keys of 255
-     * bytes. */
-    LARGE_POINTS = 256 * 1024,
-    ROUND_WORK = 8 * 1024, /* about 1 ms: see rf_member_table_begin_round */
-};
+/* Rings with at least this many points are built on a helper thread. A smaller one delays all
+ * other groups by up to about 5 ms in crc32, and 0.9 s in uhashring with hash keys of 255
+ * bytes. */
+constexpr int LARGE_POINTS = 256 * 1024;
+constexpr int ROUND_WORK = 8 * 1024; /* about 1 ms: see rf_member_table_begin_round */
 
 struct input {
     struct rf_source *source; /* borrowed */
@@ -66,7 +64,7 @@ struct input {
     uint64_t omissions_at_ns;
 };
 
-enum { BUILDERS_COUNT = RF_RING_JOBS_MAX };
+constexpr int BUILDERS_COUNT = RF_RING_JOBS_MAX;
 
 /* Runs one ring job at a time, on a thread of its own. */
 struct builder {

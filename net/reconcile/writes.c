@@ -22,24 +22,22 @@
 #include "net/lease/marks.h"
 #include "net/lease/probes.h"
 
-enum {
-    /* A write waits this long for all connected peers, so that each of them lists it. */
-    PEERS_WAIT_MS = 100,
-    /* It waits this long for a majority, which allows a round trip of 300 ms between registries. A
-       longer wait would overlap a library's attempt at the next registry. */
-    MAJORITY_WAIT_MS = 500,
-    /* How long a change of a mark waits for the peers and the disk. It is longer because an
-       operator prefers a confirmed result to a fast one. */
-    MARK_WAIT_MS = 1000,
-    /* Without peers only the disk can confirm a mark. This ends before the 3 s of a client. */
-    DISK_WAIT_MS = 2500,
-    WARNING_INTERVAL_S = 10,
-    REFUSAL_INTERVAL_S = 600,
-    WRITES_PER_LOCK_MAX = 64,
-    /* The pause between two slices of a revocation. A mutex is not fair, so without a pause the
-       threads that wait for it would not get it. */
-    SLICE_PAUSE_NS = 100 * 1000,
-};
+/* A write waits this long for all connected peers, so that each of them lists it. */
+constexpr int PEERS_WAIT_MS = 100;
+/* It waits this long for a majority, which allows a round trip of 300 ms between registries. A
+   longer wait would overlap a library's attempt at the next registry. */
+constexpr int MAJORITY_WAIT_MS = 500;
+/* How long a change of a mark waits for the peers and the disk. It is longer because an
+   operator prefers a confirmed result to a fast one. */
+constexpr int MARK_WAIT_MS = 1000;
+/* Without peers only the disk can confirm a mark. This ends before the 3 s of a client. */
+constexpr int DISK_WAIT_MS = 2500;
+constexpr int WARNING_INTERVAL_S = 10;
+constexpr int REFUSAL_INTERVAL_S = 600;
+constexpr int WRITES_PER_LOCK_MAX = 64;
+/* The pause between two slices of a revocation. A mutex is not fair, so without a pause the
+   threads that wait for it would not get it. */
+constexpr int SLICE_PAUSE_NS = 100 * 1000;
 
 struct rf_lease_writes {
     struct rf_write_queue queue;

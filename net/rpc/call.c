@@ -14,7 +14,8 @@
 
 /* `head` is a sequence of records: the sizes of name and value, 16 bits each, then both. The target
  * is a record with an empty name. */
-enum { RECORD_HEAD_SIZE = 4, RECORDS_SIZE_MAX = UINT16_MAX };
+constexpr int RECORD_HEAD_SIZE = 4;
+constexpr int RECORDS_SIZE_MAX = UINT16_MAX;
 
 static_assert(RF_RPC_HEAD_SIZE_MAX / 4 * 5 <= RECORDS_SIZE_MAX, "even the shortest headers fit");
 

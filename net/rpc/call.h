@@ -22,29 +22,29 @@
 #include "net/service/version.h"
 #include "net/service/work.h"
 
-enum {
-    /* Target and headers. Browsers send the cookies of all applications on the same host. */
-    RF_RPC_HEAD_SIZE_MAX = 32 * 1024,
-    RF_RPC_BODY_SIZE_MAX = 128 * 1024, /* 1024 keys of 120 bytes; parsed within milliseconds */
-    RF_GRPC_MESSAGE_SIZE_MAX = 4 * 1024 * 1024, /* the Go registry has the same limit */
-    /* If the registry has TLS or tokens, the limit on the body of a request that needs no token. */
-    RF_RPC_PUBLIC_BODY_SIZE_MAX = 16 * 1024,
-    /* The limit on a request body while the buffer pool is critical. A registration fits. */
-    RF_RPC_CRITICAL_BODY_KIB = 16,
-    RF_GRPC_PREFIX_SIZE = 5, /* before each message: a flag and its size */
-    /* The work that a connection may cause in one turn, about 50 HTTP lookups. Then the worker
-     * serves its other connections. Work is counted in bytes of formatted output, about 5 ns
-     * each. */
-    RF_RPC_TURN_SIZE = 8 * 1024,
-    RF_RPC_COPIED_PER_WORK = 8,   /* Copying and sending this many bytes is one unit of work. */
-    RF_RPC_EXTRA_FIELDS_MAX = 8,  /* headers from rf_rpc_set_reply_header */
-    RF_RPC_EXTRA_SIZE_MAX = 4608, /* bytes of all their names and values */
-    RF_RPC_FIELDS_MAX = 5 + RF_RPC_EXTRA_FIELDS_MAX, /* all headers of a reply */
-    RF_RPC_FIELDS_SIZE_MAX = 256 + RF_RPC_EXTRA_SIZE_MAX,
-    /* What a call with a watch counts in the buffer pool besides its buffers. It covers the call,
-     * the watch, the entry of its group, and the stream in libnghttp2. */
-    RF_RPC_WATCH_SIZE = 1536,
-};
+/* Target and headers. Browsers send the cookies of all applications on the same host. */
+constexpr int RF_RPC_HEAD_SIZE_MAX = 32 * 1024;
+/* 1024 keys of 120 bytes; parsed within milliseconds */
+constexpr int RF_RPC_BODY_SIZE_MAX = 128 * 1024;
+constexpr int RF_GRPC_MESSAGE_SIZE_MAX = 4 * 1024 * 1024; /* the Go registry has the same limit */
+/* If the registry has TLS or tokens, the limit on the body of a request that needs no token. */
+constexpr int RF_RPC_PUBLIC_BODY_SIZE_MAX = 16 * 1024;
+/* The limit on a request body while the buffer pool is critical. A registration fits. */
+constexpr int RF_RPC_CRITICAL_BODY_KIB = 16;
+constexpr int RF_GRPC_PREFIX_SIZE = 5; /* before each message: a flag and its size */
+/* The work that a connection may cause in one turn, about 50 HTTP lookups. Then the worker
+ * serves its other connections. Work is counted in bytes of formatted output, about 5 ns
+ * each. */
+constexpr int RF_RPC_TURN_SIZE = 8 * 1024;
+/* Copying and sending this many bytes is one unit of work. */
+constexpr int RF_RPC_COPIED_PER_WORK = 8;
+constexpr int RF_RPC_EXTRA_FIELDS_MAX = 8;  /* headers from rf_rpc_set_reply_header */
+constexpr int RF_RPC_EXTRA_SIZE_MAX = 4608; /* bytes of all their names and values */
+constexpr int RF_RPC_FIELDS_MAX = 5 + RF_RPC_EXTRA_FIELDS_MAX; /* all headers of a reply */
+constexpr int RF_RPC_FIELDS_SIZE_MAX = 256 + RF_RPC_EXTRA_SIZE_MAX;
+/* What a call with a watch counts in the buffer pool besides its buffers. It covers the call,
+ * the watch, the entry of its group, and the stream in libnghttp2. */
+constexpr int RF_RPC_WATCH_SIZE = 1536;
 
 enum rf_http_method {
     RF_HTTP_OTHER,

@@ -4,7 +4,8 @@
 #include "core/base/assert.h"
 #include "net/base/scan.h"
 
-enum { VALUES_MAX = RF_WIRE_KEYS_MAX + 64 }; /* in a body: the keys, and fields that we ignore */
+/* in a body: the keys, and fields that we ignore */
+constexpr int VALUES_MAX = RF_WIRE_KEYS_MAX + 64;
 
 bool rf_request_init(struct rf_request *request, struct rf_rpc *call,
                      const struct rf_service_context *context)

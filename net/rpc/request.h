@@ -10,7 +10,7 @@
 
 #include "net/rpc/call.h"
 
-enum { RF_PATH_PARAMS_MAX = 4 }; /* in one pattern */
+constexpr int RF_PATH_PARAMS_MAX = 4; /* in one pattern */
 
 struct rf_request {
     struct rf_rpc *call;

@@ -10,15 +10,14 @@
 /* Writes the reply, fails the call, or suspends it. */
 typedef void rf_handler(const struct rf_request *request);
 
-enum {
-    /* As in the Go registry: a wrong HTTP method gets 404, and malformed parameters are skipped. */
-    RF_ROUTE_LEGACY = 1,
-    RF_ROUTE_SHARED = 2, /* the next route has the same pattern, for the other HTTP methods */
-    /* The group to authorize is `{group}` of the pattern, unless one of these is set. */
-    RF_ROUTE_GROUP_IN_QUERY = 4,
-    RF_ROUTE_GROUP_IN_BODY = 8, /* the handler calls rf_rpc_authorize */
-    RF_ROUTE_APPENDED_URI = 16, /* see rf_request_detach_uri */
-};
+/* As in the Go registry: a wrong HTTP method gets 404, and malformed parameters are skipped. */
+constexpr int RF_ROUTE_LEGACY = 1;
+/* the next route has the same pattern, for the other HTTP methods */
+constexpr int RF_ROUTE_SHARED = 2;
+/* The group to authorize is `{group}` of the pattern, unless one of these is set. */
+constexpr int RF_ROUTE_GROUP_IN_QUERY = 4;
+constexpr int RF_ROUTE_GROUP_IN_BODY = 8; /* the handler calls rf_rpc_authorize */
+constexpr int RF_ROUTE_APPENDED_URI = 16; /* see rf_request_detach_uri */
 
 struct rf_route {
     /* Literal text and parameters. `{name}` matches one path segment, and a final `{name...}` the

@@ -7,12 +7,10 @@
 #include "net/rpc/body.h"
 #include "net/service/lookup.h"
 
-enum {
-    /* The handler of an idle stream runs this often, to send a keep-alive. Proxies commonly close a
-     * connection after 60 s of silence. */
-    RF_STREAM_POLL_MS = 5000,
-    RF_WAIT_MS_MAX = 10 * 60 * 1000, /* the longest long poll; few proxies wait longer */
-};
+/* The handler of an idle stream runs this often, to send a keep-alive. Proxies commonly close a
+ * connection after 60 s of silence. */
+constexpr int RF_STREAM_POLL_MS = 5000;
+constexpr int RF_WAIT_MS_MAX = 10 * 60 * 1000; /* the longest long poll; few proxies wait longer */
 
 /* ---- for protocols ---- */
 

@@ -5,15 +5,13 @@
 
 #include "net/server/lifecycle.h"
 
-enum {
-    /* How far the limit is exceeded while other workers have yet to evict. */
-    EVICTIONS_PENDING_MAX = 16,
-    EVICTION_SAMPLE_COUNT = 32,
-    /* New and anonymous clients can claim one in this many places. Otherwise a trusted client that
-     * leaks connections would keep all others out. */
-    TOKENLESS_SHARE = 16,
-    AGING_INTERVAL_MS = 1000,
-};
+/* How far the limit is exceeded while other workers have yet to evict. */
+constexpr int EVICTIONS_PENDING_MAX = 16;
+constexpr int EVICTION_SAMPLE_COUNT = 32;
+/* New and anonymous clients can claim one in this many places. Otherwise a trusted client that
+ * leaks connections would keep all others out. */
+constexpr int TOKENLESS_SHARE = 16;
+constexpr int AGING_INTERVAL_MS = 1000;
 
 /* ---- classes ---- */
 

@@ -13,9 +13,8 @@
 #include "net/server/tls.h"
 #include "net/transport/tcp.h"
 
-enum {
-    IN_USE_MS = 1000, /* a connection counts as in use for this long after its last input */
-};
+/* a connection counts as in use for this long after its last input */
+constexpr int IN_USE_MS = 1000;
 
 /* A reset is not counted as an error: HAProxy, for example, ends every health check with one. */
 static void fail(struct rf_worker *worker, struct rf_connection *connection, int code)

@@ -8,7 +8,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
-enum { FRONT_OF_QUEUE_NS = 1 }; /* The earliest deadline; 0 would clear the alarm. */
+constexpr int FRONT_OF_QUEUE_NS = 1; /* The earliest deadline; 0 would clear the alarm. */
 
 void rf_connection_check(const struct rf_connection *connection)
 {

@@ -10,7 +10,7 @@
 #include "core/base/assert.h"
 #include "net/server/lifecycle.h"
 
-enum { ENCRYPTED_PER_WORK = 16 }; /* bytes; see work.h */
+constexpr int ENCRYPTED_PER_WORK = 16; /* bytes; see work.h */
 
 void rf_connection_send_more(struct rf_worker *worker, struct rf_connection *connection,
                              bool is_awaited)

@@ -19,7 +19,7 @@
 #include "net/server/worker.h"
 #include "net/transport/tcp.h"
 
-enum { CACHE_LINE_SIZE = 64 };
+constexpr int CACHE_LINE_SIZE = 64;
 
 struct rf_server {
     struct rf_log log;

@@ -21,22 +21,20 @@
 #include "net/service/counters.h"
 #include "net/service/info.h"
 
-enum {
-    /* Across all workers. 65536 idle connections take about 22 MiB, and fit common open file
-     * limits. */
-    RF_CONNECTIONS_MAX_DEFAULT = 65536,
-    RF_CONNECTIONS_MAX = 4 * 1024 * 1024,
+/* Across all workers. 65536 idle connections take about 22 MiB, and fit common open file
+ * limits. */
+constexpr int RF_CONNECTIONS_MAX_DEFAULT = 65536;
+constexpr int RF_CONNECTIONS_MAX = 4 * 1024 * 1024;
 
-    /* A client that reads none of its pending replies for this long is disconnected. */
-    RF_STALL_TIMEOUT_MS_DEFAULT = 10 * 1000,
-};
+/* A client that reads none of its pending replies for this long is disconnected. */
+constexpr int RF_STALL_TIMEOUT_MS_DEFAULT = 10 * 1000;
 
 /* Limit on the I/O buffers of all connections together. One slow client usually holds 128 KiB, and
  * at most about 2 MiB. */
 #define RF_BUFFERS_SIZE_MAX_DEFAULT ((uint64_t)1 << 30)
 #define RF_BUFFERS_WORKER_SIZE_MIN ((uint64_t)8 << 20) /* several of the largest replies */
 
-enum { RF_BUSY_POLL_US_MAX = 1000 * 1000 };
+constexpr int RF_BUSY_POLL_US_MAX = 1000 * 1000;
 
 /* Parses "adaptive", or a duration up to RF_BUSY_POLL_US_MAX. Errors: -EINVAL. */
 [[nodiscard]] int rf_busy_poll_parse(const char *text, uint32_t *ret_busy_poll_us,

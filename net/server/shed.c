@@ -5,17 +5,15 @@
 
 #include "net/server/lifecycle.h"
 
-enum {
-    /* Sizes are in sixteenths of the pool. A scan frees one, or waits until one more is in use. */
-    PARTS_COUNT = 16,
-    USED_PARTS_MAX = 14,
-    TOKENLESS_PARTS_MAX = 2,
+/* Sizes are in sixteenths of the pool. A scan frees one, or waits until one more is in use. */
+constexpr int PARTS_COUNT = 16;
+constexpr int USED_PARTS_MAX = 14;
+constexpr int TOKENLESS_PARTS_MAX = 2;
 
-    /* A connection's rank is the binary logarithm of the bytes that it holds, adjusted by these. */
-    STALLED_RANKS = 2,
-    ESSENTIAL_RANKS = 4,
-    RANKS_COUNT = 64,
-};
+/* A connection's rank is the binary logarithm of the bytes that it holds, adjusted by these. */
+constexpr int STALLED_RANKS = 2;
+constexpr int ESSENTIAL_RANKS = 4;
+constexpr int RANKS_COUNT = 64;
 
 static uint64_t size_of_parts(const struct rf_worker *worker, unsigned count)
 {

@@ -13,16 +13,14 @@
 /* As `busy_poll_us`: poll only while requests arrive frequently. */
 #define RF_BUSY_POLL_ADAPTIVE UINT32_MAX
 
-enum {
-    /* The longest adaptive poll, and the mean wait below which polling is on. It is about twice a
-     * blocking round trip between two processes (57 us). So one client that sends requests back to
-     * back keeps a worker polling. */
-    RF_SPIN_ADAPTIVE_NS = 100 * 1000,
-    /* Longer waits are clamped to this. One of them turns polling off, and about ten short ones
-     * turn it on again. */
-    RF_SPIN_GAP_NS_MAX = 1000 * 1000,
-    RF_SPIN_WEIGHT = 8, /* the moving average covers about this many waits */
-};
+/* The longest adaptive poll, and the mean wait below which polling is on. It is about twice a
+ * blocking round trip between two processes (57 us). So one client that sends requests back to
+ * back keeps a worker polling. */
+constexpr int RF_SPIN_ADAPTIVE_NS = 100 * 1000;
+/* Longer waits are clamped to this. One of them turns polling off, and about ten short ones
+ * turn it on again. */
+constexpr int RF_SPIN_GAP_NS_MAX = 1000 * 1000;
+constexpr int RF_SPIN_WEIGHT = 8; /* the moving average covers about this many waits */
 
 struct rf_spin {
     bool is_adaptive;

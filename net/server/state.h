@@ -41,37 +41,36 @@
 #include "net/service/write/write.h"
 #include "net/transport/handshakes.h"
 
-enum {
-    /* After our half-close, the peer has this long to close. Closing at once could cause a reset,
-     * which destroys replies that the peer has not read yet. */
-    RF_LINGER_TIMEOUT_MS = 1000,
-    /* A blocked connection buffers this much input, and then receiving pauses. The largest request
-     * fits. */
-    RF_INPUT_HELD_MAX = 64 * 1024,
-    /* While the pool is critical, a blocked connection with more input than this is closed, unless
-     * it writes leases. It is the size of two receives. */
-    RF_INPUT_HELD_CRITICAL_MAX = 16 * 1024,
-    /* How often per stall timeout the kernel is polled for the peer's progress. */
-    RF_STALL_POLLS = 4,
-    /* Interval between scans for overdue partial requests, while the pool is critical. A scan of
-     * 65536 connections takes a few milliseconds. */
-    RF_PARTIAL_SCAN_MS = 1000,
-    /* The most alarms that a round takes from rf_worker.alarms, and again from `leases_ends`. */
-    RF_WAKE_ROUND_MAX = 64,
-    RF_ROUND_WORK_SIZE = 160 * 1024, /* a round's budget of work, about 1 ms */
-    RF_SEND_WORK_SIZE = 1024,        /* the fixed work of a send */
-    /* A connection that has had no turn for RF_SPARSE_TURN_MS is queued as if it had already waited
-     * for RF_HEAD_START_MS. */
-    RF_SPARSE_TURN_MS = 500,
-    RF_HEAD_START_MS = 5000,
-    /* A stopping server waits this long for the first bytes of a new connection. */
-    RF_FIRST_BYTES_AT_STOP_MS = 250,
-    /* A stopping server waits this long for the client's next step of a TLS handshake. */
-    RF_HANDSHAKE_AT_STOP_MS = 1000,
-    /* Minimum interval, per worker, between repeats of a log line. */
-    RF_LOG_PAUSE_S = 10,
-    RF_GOSSIP_LOG_PAUSE_S = 600, /* replaces RF_LOG_PAUSE_S for gossip joins on the client port */
-};
+/* After our half-close, the peer has this long to close. Closing at once could cause a reset,
+ * which destroys replies that the peer has not read yet. */
+constexpr int RF_LINGER_TIMEOUT_MS = 1000;
+/* A blocked connection buffers this much input, and then receiving pauses. The largest request
+ * fits. */
+constexpr int RF_INPUT_HELD_MAX = 64 * 1024;
+/* While the pool is critical, a blocked connection with more input than this is closed, unless
+ * it writes leases. It is the size of two receives. */
+constexpr int RF_INPUT_HELD_CRITICAL_MAX = 16 * 1024;
+/* How often per stall timeout the kernel is polled for the peer's progress. */
+constexpr int RF_STALL_POLLS = 4;
+/* Interval between scans for overdue partial requests, while the pool is critical. A scan of
+ * 65536 connections takes a few milliseconds. */
+constexpr int RF_PARTIAL_SCAN_MS = 1000;
+/* The most alarms that a round takes from rf_worker.alarms, and again from `leases_ends`. */
+constexpr int RF_WAKE_ROUND_MAX = 64;
+constexpr int RF_ROUND_WORK_SIZE = 160 * 1024; /* a round's budget of work, about 1 ms */
+constexpr int RF_SEND_WORK_SIZE = 1024;        /* the fixed work of a send */
+/* A connection that has had no turn for RF_SPARSE_TURN_MS is queued as if it had already waited
+ * for RF_HEAD_START_MS. */
+constexpr int RF_SPARSE_TURN_MS = 500;
+constexpr int RF_HEAD_START_MS = 5000;
+/* A stopping server waits this long for the first bytes of a new connection. */
+constexpr int RF_FIRST_BYTES_AT_STOP_MS = 250;
+/* A stopping server waits this long for the client's next step of a TLS handshake. */
+constexpr int RF_HANDSHAKE_AT_STOP_MS = 1000;
+/* Minimum interval, per worker, between repeats of a log line. */
+constexpr int RF_LOG_PAUSE_S = 10;
+/* replaces RF_LOG_PAUSE_S for gossip joins on the client port */
+constexpr int RF_GOSSIP_LOG_PAUSE_S = 600;
 
 /* What a connection is waiting for. It has at most one timer, and is closed if that times out.
  * DETECT and IDLE restart instead if the connection may stay idle (see idle_timeout_ms in

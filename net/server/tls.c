@@ -9,14 +9,12 @@
 #include "net/server/lifecycle.h"
 #include "net/transport/tcp.h"
 
-enum {
-    HANDSHAKES_ROUND_MAX = 2,
-    /* After those, rounds with events run none for this long. io_uring may deliver only a few
-       events per round, so a lookup can be many rounds behind a burst. */
-    EVENTS_FIRST_MS = 1,
-    /* Input that waits in the queue. A ClientHello has about 2 KiB with post-quantum keys. */
-    HELLO_SIZE_MAX = RF_TLS_RECORD_SIZE_MAX + RF_ENGINE_BUFFER_SIZE,
-};
+constexpr int HANDSHAKES_ROUND_MAX = 2;
+/* After those, rounds with events run none for this long. io_uring may deliver only a few
+   events per round, so a lookup can be many rounds behind a burst. */
+constexpr int EVENTS_FIRST_MS = 1;
+/* Input that waits in the queue. A ClientHello has about 2 KiB with post-quantum keys. */
+constexpr int HELLO_SIZE_MAX = RF_TLS_RECORD_SIZE_MAX + RF_ENGINE_BUFFER_SIZE;
 
 static const struct rf_tls_context *context_of(const struct rf_worker *worker)
 {

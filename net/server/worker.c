@@ -25,12 +25,10 @@
 #include "net/server/writes.h"
 #include "net/service/status.h"
 
-enum {
-    /* Rounds in which a stopping worker still empties its listen backlog. With 64 accepts per
-     * round, only a flood outlasts them. */
-    STOP_ACCEPT_ROUNDS_MAX = 64,
-    STOP_RING_POLL_MS = 2,
-};
+/* Rounds in which a stopping worker still empties its listen backlog. With 64 accepts per
+ * round, only a flood outlasts them. */
+constexpr int STOP_ACCEPT_ROUNDS_MAX = 64;
+constexpr int STOP_RING_POLL_MS = 2;
 
 /* Rate-limits the log lines about accepting. */
 static bool may_log(struct rf_worker *worker)

@@ -6,15 +6,14 @@
 
 #include "net/server/state.h"
 
-enum {
-    /* Pause after an accept has failed because descriptors or memory ran out. */
-    RF_ACCEPT_PAUSE_MS = 100,
-    /* Replaces RF_DRAIN_MS while new clients are waiting for the next process. */
-    RF_HAND_OVER_DRAIN_MS = 500,
-    RF_ADMIN_CONNECTIONS_MAX = 16,
-    RF_ADMIN_IDLE_TIMEOUT_MS = 60 * 1000,
-    RF_ADMIN_BUFFERS_SIZE_MAX = 64 << 20, /* a keyring report has an entry for each node */
-};
+/* Pause after an accept has failed because descriptors or memory ran out. */
+constexpr int RF_ACCEPT_PAUSE_MS = 100;
+/* Replaces RF_DRAIN_MS while new clients are waiting for the next process. */
+constexpr int RF_HAND_OVER_DRAIN_MS = 500;
+constexpr int RF_ADMIN_CONNECTIONS_MAX = 16;
+constexpr int RF_ADMIN_IDLE_TIMEOUT_MS = 60 * 1000;
+/* a keyring report has an entry for each node */
+constexpr int RF_ADMIN_BUFFERS_SIZE_MAX = 64 << 20;
 
 /*
  * Starts the thread and waits until it is initialized. It accepts no connection before

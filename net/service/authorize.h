@@ -41,7 +41,7 @@ static inline bool rf_access_has_group(enum rf_access access)
 }
 
 /* Lines per minute and worker that name a refused, plaintext or anonymous client. */
-enum { RF_CLIENTS_LOGGED_MAX = 256 };
+constexpr int RF_CLIENTS_LOGGED_MAX = 256;
 
 /* The state of one worker. The context has it only if the registry has TLS or tokens. */
 struct rf_authorizer {

@@ -66,11 +66,9 @@ enum rf_code { RF_CODES(RF_CODE_CONSTANT) };
 enum rf_method { RF_METHODS(RF_METHOD_CONSTANT) };
 enum rf_via { RF_VIA_BINARY, RF_VIA_HTTP, RF_VIA_GRPC, RF_VIA_DNS }; /* the request's protocol */
 
-enum {
-    RF_CODES_COUNT = 0 RF_CODES(RF_PLUS_ONE),
-    RF_METHODS_COUNT = 0 RF_METHODS(RF_PLUS_ONE),
-    RF_VIAS_COUNT = RF_VIA_DNS + 1,
-};
+constexpr int RF_CODES_COUNT = 0 RF_CODES(RF_PLUS_ONE);
+constexpr int RF_METHODS_COUNT = 0 RF_METHODS(RF_PLUS_ONE);
+constexpr int RF_VIAS_COUNT = RF_VIA_DNS + 1;
 
 /* Static strings: the label values of regfast_requests_total. */
 const char *rf_code_name(enum rf_code code);

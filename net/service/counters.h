@@ -55,6 +55,6 @@ struct rf_server_counters {
     struct rf_counter shortage_ns; /* when `memory_shortages` last grew; 0: never */
 };
 
-enum { RF_SERVER_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_SERVER_COUNTERS) };
+constexpr int RF_SERVER_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_SERVER_COUNTERS);
 
 extern const struct rf_counter_info rf_server_counters_info[RF_SERVER_COUNTERS_COUNT];

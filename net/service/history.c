@@ -17,7 +17,7 @@
 #include "core/security/tokens.h"
 #include "core/value/handover.h"
 
-enum { SCAN_MAX = 10000 }; /* bounds the time for which a reader holds the lock */
+constexpr int SCAN_MAX = 10000; /* bounds the time for which a reader holds the lock */
 
 /* The changes of one group. */
 struct group {
@@ -72,7 +72,7 @@ static const size_t text_offsets[] = {
     offsetof(struct rf_change, ring_after.placement),
 };
 
-enum { TEXTS_COUNT = sizeof(text_offsets) / sizeof(text_offsets[0]) };
+constexpr int TEXTS_COUNT = sizeof(text_offsets) / sizeof(text_offsets[0]);
 static_assert(TEXTS_COUNT <= 16, "present_texts has a bit for each");
 
 struct rf_history {
@@ -207,10 +207,8 @@ static bool has_running_member(const struct group *group, const struct rf_catalo
  * once. */
 static void trim(struct rf_history *history, const struct rf_catalog *catalog)
 {
-    enum {
-        TRIMMED_SIZE = RF_HISTORY_SIZE_MAX / 16 * 15,
-        SHARES_SIZE = RF_HISTORY_SIZE_MAX / 4 * 3
-    };
+    constexpr int TRIMMED_SIZE = RF_HISTORY_SIZE_MAX / 16 * 15;
+    constexpr int SHARES_SIZE = RF_HISTORY_SIZE_MAX / 4 * 3;
     size_t running_count = 0;
     RF_MAP_EACH(group, &history->groups, struct group) {
         group->is_running = has_running_member(group, catalog);

@@ -12,14 +12,12 @@
 
 #include "core/catalog/diff.h"
 
-enum {
-    RF_HISTORY_CHANGES_MAX = 1000,    /* changes kept per group, and the most in one reply */
-    RF_HISTORY_CHANGES_DEFAULT = 100, /* changes in a reply whose request sets no limit */
-    RF_HISTORY_SIZE_MAX = 10 << 20,   /* bytes of all changes, usually about 60000 */
-    RF_HISTORY_GAPS_MAX = 32,         /* older gaps are forgotten */
-    /* A shorter interruption is no gap. It is the time after which peers miss a registry. */
-    RF_HISTORY_GAP_MS_MIN = 3000,
-};
+constexpr int RF_HISTORY_CHANGES_MAX = 1000; /* changes kept per group, and the most in one reply */
+constexpr int RF_HISTORY_CHANGES_DEFAULT = 100; /* changes in a reply whose request sets no limit */
+constexpr int RF_HISTORY_SIZE_MAX = 10 << 20;   /* bytes of all changes, usually about 60000 */
+constexpr int RF_HISTORY_GAPS_MAX = 32;         /* older gaps are forgotten */
+/* A shorter interruption is no gap. It is the time after which peers miss a registry. */
+constexpr int RF_HISTORY_GAP_MS_MIN = 3000;
 
 /* A member before or after a change. */
 struct rf_member_summary {

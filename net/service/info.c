@@ -69,7 +69,7 @@ void rf_info_latency(const struct rf_info_source *source, struct rf_histogram *r
 
 void rf_info_requests(const struct rf_info_source *source, struct rf_info_requests *ret_requests)
 {
-    enum { COUNT = RF_VIAS_COUNT * RF_METHODS_COUNT * RF_CODES_COUNT };
+    constexpr int COUNT = RF_VIAS_COUNT * RF_METHODS_COUNT * RF_CODES_COUNT;
     uint64_t sums[COUNT] = {};
     for (unsigned i = 0; i < source->workers_count; i++) {
         rf_counters_add_to(&source->counters[i]->requests, COUNT, sums);
@@ -203,7 +203,7 @@ static void add_lost_groups(struct rows *rows, const struct rf_exits *exits, uin
     add_u64(rows, "lost_groups", count);
 }
 
-enum { ROW_NAME_SIZE = 33 };
+constexpr int ROW_NAME_SIZE = 33;
 
 #define SOURCE_ROW(source, field) source_row((char[ROW_NAME_SIZE]){""}, source, field)
 

@@ -12,14 +12,12 @@
 #include "core/wire/wire.h"
 #include "net/service/counters.h"
 
-enum {
-    RF_WORKERS_MAX = 256, /* more threads gain nothing on one port */
+constexpr int RF_WORKERS_MAX = 256; /* more threads gain nothing on one port */
 
-    RF_INFO_REPLY_SIZE_MAX = 36 * 1024, /* a frame with every row at its maximum size */
-    RF_INFO_TEXT_SIZE_MAX = 512,        /* longer values are truncated */
-    RF_INFO_OTHERS_MAX = 384,           /* counters besides the server's own, in all tables */
-    RF_INFO_VIEWS_MAX = 8,              /* tables of such counters */
-};
+constexpr int RF_INFO_REPLY_SIZE_MAX = 36 * 1024; /* a frame with every row at its maximum size */
+constexpr int RF_INFO_TEXT_SIZE_MAX = 512;        /* longer values are truncated */
+constexpr int RF_INFO_OTHERS_MAX = 384; /* counters besides the server's own, in all tables */
+constexpr int RF_INFO_VIEWS_MAX = 8;    /* tables of such counters */
 
 /* Constant while the server runs, except for the atomic fields. All pointers are borrowed. */
 struct rf_info_source {

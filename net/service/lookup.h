@@ -25,10 +25,10 @@
 #include "net/service/reply_mark.h"
 #include "net/service/version.h"
 
-enum { RF_OWNERS_DEFAULT = 2 }; /* primary and backup */
+constexpr int RF_OWNERS_DEFAULT = 2; /* primary and backup */
 
 /* A request waits this long for a ring. The largest takes about a second to build. */
-enum { RF_RING_WAIT_MS = 10000 };
+constexpr int RF_RING_WAIT_MS = 10000;
 
 /* The message of a result that has `unbuilt`. */
 extern const char rf_ring_unbuilt[];

@@ -3,10 +3,9 @@
 
 #include "core/ring/inline.h"
 
-enum {
-    GROUP_WORK = 8,  /* of finding a group and writing a reply */
-    SCANS_AHEAD = 4, /* the prefetch distance; the layers of all rings would not fit the L1 cache */
-};
+constexpr int GROUP_WORK = 8; /* of finding a group and writing a reply */
+/* the prefetch distance; the layers of all rings would not fit the L1 cache */
+constexpr int SCANS_AHEAD = 4;
 
 /* What hash_keys leaves to be prefetched. */
 struct targets {

@@ -11,7 +11,8 @@
 #include "net/service/reply_mark.h"
 #include "net/service/work.h"
 
-enum { RF_PIPELINE_MAX = RF_CATALOG_BATCH_MAX, RF_PIPELINE_OWNERS_MAX = RF_LIGHT_OWNERS_MAX };
+constexpr int RF_PIPELINE_MAX = RF_CATALOG_BATCH_MAX;
+constexpr int RF_PIPELINE_OWNERS_MAX = RF_LIGHT_OWNERS_MAX;
 
 struct rf_lookup {
     struct rf_slice key;

@@ -13,7 +13,7 @@
 #include "net/service/history.h"
 #include "net/service/load/hot_keys.h"
 
-enum { RF_REGISTRY_DIGESTS_MAX = 64 }; /* clusters have three or five */
+constexpr int RF_REGISTRY_DIGESTS_MAX = 64; /* clusters have three or five */
 
 struct rf_registry_digest {
     char id[RF_NAME_SIZE_MAX + 1];

@@ -8,7 +8,7 @@
 
 #include "net/base/writer.h"
 
-enum { RF_VERSION_TEXT_SIZE = 16 + 1 + RF_DECIMAL_SIZE };
+constexpr int RF_VERSION_TEXT_SIZE = 16 + 1 + RF_DECIMAL_SIZE;
 
 struct rf_version {
     uint64_t instance; /* 0: there is no version */

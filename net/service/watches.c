@@ -10,12 +10,10 @@
 
 #define VERSION_UNKNOWN UINT64_MAX /* differs from every real version, and from 0 */
 
-enum {
-    WATCH_COST_NS_MIN = 2000, /* assumed for each watch until a pass has shown more */
-    /* A pass over one group of the first two lanes costs less than this. */
-    CHEAP_COST_NS = 500 * 1000,
-    MEDIUM_COST_NS = 10 * 1000 * 1000,
-};
+constexpr int WATCH_COST_NS_MIN = 2000; /* assumed for each watch until a pass has shown more */
+/* A pass over one group of the first two lanes costs less than this. */
+constexpr int CHEAP_COST_NS = 500 * 1000;
+constexpr int MEDIUM_COST_NS = 10 * 1000 * 1000;
 
 /* A watched group, which need not exist. */
 struct rf_watched {

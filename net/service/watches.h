@@ -28,18 +28,16 @@
 #include "core/wire/wire.h"
 #include "net/service/counters.h"
 
-enum {
-    RF_WATCHES_CONNECTION_MAX = 256, /* per connection: about 100 KiB */
-    RF_WATCHES_WORKER_MAX = 262144,  /* per worker: about 100 MiB */
-    RF_WATCH_ROUND_MAX = 16,         /* watches that get a page per round: about 100 us */
-    RF_WATCH_LANES = 3,              /* one each for cheap, medium and expensive groups */
-    /* Pause after a scan of all watched groups, per group. It limits scanning to a tenth of the
-     * worker's time, whatever the number of groups and the rate of changes. */
-    RF_WATCH_SCAN_NS = 1000,
-    /* Groups and watches that a scan visits per round, about 100 us. It continues in the next
-     * round. */
-    RF_WATCH_SCAN_ROUND_MAX = 1024,
-};
+constexpr int RF_WATCHES_CONNECTION_MAX = 256; /* per connection: about 100 KiB */
+constexpr int RF_WATCHES_WORKER_MAX = 262144;  /* per worker: about 100 MiB */
+constexpr int RF_WATCH_ROUND_MAX = 16;         /* watches that get a page per round: about 100 us */
+constexpr int RF_WATCH_LANES = 3;              /* one each for cheap, medium and expensive groups */
+/* Pause after a scan of all watched groups, per group. It limits scanning to a tenth of the
+ * worker's time, whatever the number of groups and the rate of changes. */
+constexpr int RF_WATCH_SCAN_NS = 1000;
+/* Groups and watches that a scan visits per round, about 100 us. It continues in the next
+ * round. */
+constexpr int RF_WATCH_SCAN_ROUND_MAX = 1024;
 
 struct rf_watched; /* a watched group, which need not exist; private to watches.c */
 

@@ -16,7 +16,7 @@
 
 /* Sent to this process when the node loses its name. Gossip has stopped, so the program should
  * exit. Must be blocked in every thread; one thread waits for it. */
-enum { RF_SIGNAL_NAME_LOST = SIGUSR1 };
+constexpr int RF_SIGNAL_NAME_LOST = SIGUSR1;
 
 enum rf_node_kind {
     RF_NODE_SERVICE,
@@ -24,7 +24,7 @@ enum rf_node_kind {
     RF_NODE_GO_REGISTRY, /* any other member of the registries' group */
 };
 
-enum { RF_NODE_KINDS_COUNT = RF_NODE_GO_REGISTRY + 1 };
+constexpr int RF_NODE_KINDS_COUNT = RF_NODE_GO_REGISTRY + 1;
 
 /* What the lease source needs in order to judge whether this registry is current. */
 struct rf_gossip_summary {

@@ -9,11 +9,9 @@
 #include "core/metrics/counters.h"
 #include "gossip/gossip.h"
 
-enum {
-    RF_GOSSIP_METRICS_COUNT = RF_GOSSIP_COUNTERS_COUNT + RF_COUNTERS_COUNT(RF_SWIM_STATS) +
-                              RF_COUNTERS_COUNT(RF_SERF_STATS),
-    RF_GOSSIP_METRIC_NAME_SIZE = 32 + 1,
-};
+constexpr int RF_GOSSIP_METRICS_COUNT =
+    RF_GOSSIP_COUNTERS_COUNT + RF_COUNTERS_COUNT(RF_SWIM_STATS) + RF_COUNTERS_COUNT(RF_SERF_STATS);
+constexpr int RF_GOSSIP_METRIC_NAME_SIZE = 32 + 1;
 
 struct rf_gossip_metrics {
     struct rf_counter values[RF_GOSSIP_METRICS_COUNT];

@@ -26,15 +26,13 @@
 #include "net/source/group_file.h"
 #include "net/store/log_file.h"
 
-enum {
-    /* How many skipped objects are remembered. Further ones may be logged repeatedly. */
-    SKIPPED_MAX = 4096,
-    /* How many error texts are remembered during an outage of the server, so that each is logged
-     * only once. Further texts may be logged repeatedly. */
-    FAILURES_MAX = 64,
-    /* Limits the log, because the server's error texts may all differ from each other. */
-    LINES_PER_MINUTE = 60,
-};
+/* How many skipped objects are remembered. Further ones may be logged repeatedly. */
+constexpr int SKIPPED_MAX = 4096;
+/* How many error texts are remembered during an outage of the server, so that each is logged
+ * only once. Further texts may be logged repeatedly. */
+constexpr int FAILURES_MAX = 64;
+/* Limits the log, because the server's error texts may all differ from each other. */
+constexpr int LINES_PER_MINUTE = 60;
 
 /* A changed group waits in a queue for each step: being reported, published and saved. */
 enum queue {

@@ -18,7 +18,7 @@
 #include "core/reconcile/source.h"
 #include "net/source/group.h"
 
-enum { RF_MIRROR_NAMESPACES_MAX = 64 };
+constexpr int RF_MIRROR_NAMESPACES_MAX = 64;
 
 struct rf_mirror_config {
     enum rf_member_source source; /* must be an external source */

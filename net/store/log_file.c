@@ -26,22 +26,20 @@
 static const char header[] = {'R', 'F', 'L', 'G', 1};
 static const char single_header[] = {'R', 'F', 'S', 'N', 1};
 
-enum {
-    PREFIX_SIZE = 8,
-    MESSAGE_SIZE_MAX = 16 * 1024,
-    PART_SIZE = 64 * 1024, /* see rf_log_file_stream */
-    /* A file is replaced when it has grown by this factor, which adds half to the bytes written. */
-    GROWTH_FACTOR = 3,
-    GROWTH_SIZE_MIN = 256 * 1024, /* so that a small file is not replaced all the time */
-    IDLE_MS = 10 * 1000,
-    PAUSE_MS = 50, /* between writes, so that a burst of changes takes few */
-    /* After a failure each attempt encodes everything, so the wait grows with the file. */
-    RETRY_MS_MIN = 1000,
-    RETRY_BYTES_PER_MS = 1024,
-    CLOSE_WAIT_MS = 1000,
-    CLOSE_POLL_MS = 100,
-    STUCK_S = 10,
-};
+constexpr int PREFIX_SIZE = 8;
+constexpr int MESSAGE_SIZE_MAX = 16 * 1024;
+constexpr int PART_SIZE = 64 * 1024; /* see rf_log_file_stream */
+/* A file is replaced when it has grown by this factor, which adds half to the bytes written. */
+constexpr int GROWTH_FACTOR = 3;
+constexpr int GROWTH_SIZE_MIN = 256 * 1024; /* so that a small file is not replaced all the time */
+constexpr int IDLE_MS = 10 * 1000;
+constexpr int PAUSE_MS = 50; /* between writes, so that a burst of changes takes few */
+/* After a failure each attempt encodes everything, so the wait grows with the file. */
+constexpr int RETRY_MS_MIN = 1000;
+constexpr int RETRY_BYTES_PER_MS = 1024;
+constexpr int CLOSE_WAIT_MS = 1000;
+constexpr int CLOSE_POLL_MS = 100;
+constexpr int STUCK_S = 10;
 
 struct rf_log_file {
     struct rf_log_file_config config; /* `dir_fd` is owned, because the thread may be abandoned */

@@ -3,7 +3,7 @@
 
 #include "core/base/clock.h"
 
-enum { RETRY_MS = 2 };
+constexpr int RETRY_MS = 2;
 
 static struct rf_handshake *oldest_of(const struct rf_list *stage)
 {

@@ -12,14 +12,12 @@
 
 #include "net/transport/prefixes.h"
 
-enum {
-    RF_HANDSHAKE_SLOTS = 1024,           /* of all workers together */
-    RF_HANDSHAKE_WORKER_SLOTS_MIN = 128, /* of each, however many there are */
-    RF_HANDSHAKE_TIMEOUT_MS = 5000,      /* to get a slot, and again to complete */
-    /* For this long, only a prefix with fewer slots can take a handshake's slot. Otherwise, in a
-     * burst of distant clients, each would lose its slot before it could answer. */
-    RF_HANDSHAKE_GRACE_MS = 1000,
-};
+constexpr int RF_HANDSHAKE_SLOTS = 1024;           /* of all workers together */
+constexpr int RF_HANDSHAKE_WORKER_SLOTS_MIN = 128; /* of each, however many there are */
+constexpr int RF_HANDSHAKE_TIMEOUT_MS = 5000;      /* to get a slot, and again to complete */
+/* For this long, only a prefix with fewer slots can take a handshake's slot. Otherwise, in a
+ * burst of distant clients, each would lose its slot before it could answer. */
+constexpr int RF_HANDSHAKE_GRACE_MS = 1000;
 
 /* Embedded in a connection. Zeroed: not in progress. The caller may read the fields. */
 struct rf_handshake {

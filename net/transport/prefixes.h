@@ -22,7 +22,7 @@ enum rf_client_class {
     RF_CLIENT_TRUSTED,   /* it has sent a token or written a lease, or the registry has no tokens */
 };
 
-enum { RF_CLIENT_CLASSES_COUNT = RF_CLIENT_TRUSTED + 1 };
+constexpr int RF_CLIENT_CLASSES_COUNT = RF_CLIENT_TRUSTED + 1;
 
 /* The connections of one prefix and class. */
 struct rf_prefix_share {

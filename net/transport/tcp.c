@@ -14,7 +14,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
-enum { STATE_ESTABLISHED = 1 }; /* <netinet/tcp.h> has it, but conflicts with <linux/tcp.h> */
+constexpr int STATE_ESTABLISHED = 1; /* <netinet/tcp.h> has it, but conflicts with <linux/tcp.h> */
 
 int rf_socket_set(int fd, int level, int option, int value)
 {

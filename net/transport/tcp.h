@@ -9,23 +9,21 @@
 #include "core/base/error.h"
 #include "core/encoding/address.h"
 
-enum {
-    /* Per worker. The kernel caps it at net.core.somaxconn, 4096 by default. */
-    RF_LISTENER_BACKLOG = 4096,
-    /* Keep-alive closes the connection of a dead peer after two minutes. */
-    RF_LISTENER_KEEPALIVE_IDLE_S = 60,
-    RF_LISTENER_KEEPALIVE_INTERVAL_S = 10,
-    RF_LISTENER_KEEPALIVE_PROBES = 6,
-    /* TCP_NOTSENT_LOWAT. Without it, each peer that does not read holds up to 4 MiB in the kernel
-     * (net.ipv4.tcp_wmem), and a few hundred of them exhaust the host's TCP memory. */
-    RF_LISTENER_UNSENT_MAX = 64 * 1024,
-    /* How long to wait for a port that is in use. The kernel closes the sockets of a killed
-     * process's io_uring asynchronously, so a quick restart can find the port still bound. */
-    RF_LISTENER_IN_USE_MS = 1000,
-    RF_LISTENER_RETRY_MS = 10,
-    /* Time for a handshake in progress to complete: one round trip. */
-    RF_LISTENER_HANDSHAKE_MS = 100,
-};
+/* Per worker. The kernel caps it at net.core.somaxconn, 4096 by default. */
+constexpr int RF_LISTENER_BACKLOG = 4096;
+/* Keep-alive closes the connection of a dead peer after two minutes. */
+constexpr int RF_LISTENER_KEEPALIVE_IDLE_S = 60;
+constexpr int RF_LISTENER_KEEPALIVE_INTERVAL_S = 10;
+constexpr int RF_LISTENER_KEEPALIVE_PROBES = 6;
+/* TCP_NOTSENT_LOWAT. Without it, each peer that does not read holds up to 4 MiB in the kernel
+ * (net.ipv4.tcp_wmem), and a few hundred of them exhaust the host's TCP memory. */
+constexpr int RF_LISTENER_UNSENT_MAX = 64 * 1024;
+/* How long to wait for a port that is in use. The kernel closes the sockets of a killed
+ * process's io_uring asynchronously, so a quick restart can find the port still bound. */
+constexpr int RF_LISTENER_IN_USE_MS = 1000;
+constexpr int RF_LISTENER_RETRY_MS = 10;
+/* Time for a handshake in progress to complete: one round trip. */
+constexpr int RF_LISTENER_HANDSHAKE_MS = 100;
 
 /* Sets an integer option. Returns 0 or -errno. */
 int rf_socket_set(int fd, int level, int option, int value);

@@ -17,10 +17,9 @@
 #include "core/security/tls_files.h"
 #include "core/security/tls_groups.h"
 
-enum {
-    OVERDUE_S_MAX = 30 * 24 * 3600,
-    RECORD_OVERHEAD = SSL3_RT_HEADER_LENGTH + 1 + EVP_GCM_TLS_TAG_LEN, /* 1: the content type */
-};
+constexpr int OVERDUE_S_MAX = 30 * 24 * 3600;
+/* 1: the content type */
+constexpr int RECORD_OVERHEAD = SSL3_RT_HEADER_LENGTH + 1 + EVP_GCM_TLS_TAG_LEN;
 
 /* AES-128 is the fastest. A client without AES instructions lists ChaCha20 first, and gets it. */
 #define CIPHER_SUITES "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"

@@ -13,7 +13,7 @@
 #include "core/base/slice.h"
 #include "net/base/buffer.h"
 
-enum { RF_TLS_RECORD_SIZE_MAX = 5 + 16 * 1024 + 256 }; /* with its header; RFC 8446, 5.2 */
+constexpr int RF_TLS_RECORD_SIZE_MAX = 5 + 16 * 1024 + 256; /* with its header; RFC 8446, 5.2 */
 
 struct rf_tls_config {
     const char *cert; /* path of the certificate chain, PEM */

@@ -10,10 +10,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum {
-    BACKLOG = 16,
-    LOCK_TRIES_MAX = 100, /* a try fails only if another process unlinks the lock just then */
-};
+constexpr int BACKLOG = 16;
+/* a try fails only if another process unlinks the lock just then */
+constexpr int LOCK_TRIES_MAX = 100;
 
 static int fail(struct rf_error *err, const char *path, const char *what)
 {

@@ -15,7 +15,7 @@
 
 #include "core/base/error.h"
 
-enum { RF_UNIX_PATH_SIZE_MAX = sizeof(((struct sockaddr_un *)0)->sun_path) - 1 };
+constexpr int RF_UNIX_PATH_SIZE_MAX = sizeof(((struct sockaddr_un *)0)->sun_path) - 1;
 
 struct rf_unix_listener {
     int fd;      /* listening, non-blocking */

@@ -14,14 +14,13 @@
 #include "tests/support/sample_catalog.h"
 #include "tests/support/sample_writes.h"
 
-enum {
-    DIALOGUE_PLAN_SIZE = 8,
-    DIALOGUE_OUTPUT_SIZE = 512 * 1024, /* a few bytes can ask for more: then the client goes */
-    DIALOGUE_POOL_SIZE = 256 * 1024 * 1024,
-    DIALOGUE_HELD_MAX = 32 * 1024, /* input that a protocol may leave to the connection */
-    DIALOGUE_CATALOGS_COUNT = 8,
-    DIALOGUE_IDLE_FEEDS_MAX = 1000, /* in a row, that neither read nor write */
-};
+constexpr int DIALOGUE_PLAN_SIZE = 8;
+/* a few bytes can ask for more: then the client goes */
+constexpr int DIALOGUE_OUTPUT_SIZE = 512 * 1024;
+constexpr int DIALOGUE_POOL_SIZE = 256 * 1024 * 1024;
+constexpr int DIALOGUE_HELD_MAX = 32 * 1024; /* input that a protocol may leave to the connection */
+constexpr int DIALOGUE_CATALOGS_COUNT = 8;
+constexpr int DIALOGUE_IDLE_FEEDS_MAX = 1000; /* in a row, that neither read nor write */
 
 /* The letters are for seeds. Any other byte is no event. */
 enum dialogue_event {
@@ -154,7 +153,7 @@ static void dialogue_round(struct dialogue *d)
 /* Leaves so many small buffers free that the pool is, or soon becomes, scarce, short or empty. */
 static void dialogue_squeeze(struct dialogue *d, size_t level)
 {
-    enum { ALL = DIALOGUE_POOL_SIZE / RF_BUFFER_SMALL_SIZE };
+    constexpr int ALL = DIALOGUE_POOL_SIZE / RF_BUFFER_SMALL_SIZE;
     static const uint64_t counts[] = {ALL, ALL / 2 + 4, ALL / 2, ALL / 4 + 4, ALL / 4, 3, 2, 1, 0};
     struct rf_buffer_pool *pool = d->context.pool;
     const uint64_t own_size = pool->size - d->others_size;
@@ -196,7 +195,7 @@ static void dialogue_check_asleep(struct dialogue *d)
 
 static void dialogue_play(struct dialogue *d, const uint8_t *plan, const uint8_t *end)
 {
-    enum { EVENTS_COUNT = DIALOGUE_PLAN_SIZE - 2 };
+    constexpr int EVENTS_COUNT = DIALOGUE_PLAN_SIZE - 2;
     const size_t piece = plan[0] == 0 ? SIZE_MAX : plan[0];
     for (size_t i = 0, after = 0; after < 2 * (size_t)EVENTS_COUNT && dialogue_is_open(d); i++) {
         d->idle_feeds_count = 0;

@@ -20,7 +20,7 @@
 #define A "a sha256:ca978112ca1bbdcafac231b39a23dc4da786eff8147c4e72b9807785afee48bb"
 #define B "b sha256:3e23e8160039594a33894f6564e1b1348bbd7a0088d42c4acb73eeaed59c009d"
 
-enum { LOOKUPS_MAX = 150 };
+constexpr int LOOKUPS_MAX = 150;
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -18,10 +18,8 @@
 #include "tests/support/sample_catalog.h"
 #include "tests/support/sample_writes.h"
 
-enum {
-    REPLIES_SIZE = 1024 * 1024,
-    WATCHES_MAX = 2, /* the next one is refused */
-};
+constexpr int REPLIES_SIZE = 1024 * 1024;
+constexpr int WATCHES_MAX = 2; /* the next one is refused */
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

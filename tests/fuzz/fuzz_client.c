@@ -14,11 +14,9 @@
 
 #include "client/c/connection/loop.h"
 
-enum {
-    OWNERS_COUNT = 3,
-    INPUT_SIZE_MAX = 64 * 1024, /* a socket takes that much without a reader */
-    TIMEOUT_MS = 1000,          /* never waited for: the registry has hung up */
-};
+constexpr int OWNERS_COUNT = 3;
+constexpr int INPUT_SIZE_MAX = 64 * 1024; /* a socket takes that much without a reader */
+constexpr int TIMEOUT_MS = 1000;          /* never waited for: the registry has hung up */
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

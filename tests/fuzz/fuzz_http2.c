@@ -12,7 +12,9 @@
 #include "net/protocol/http2/http2.h"
 #include "tests/fuzz/dialogue.h"
 
-enum { HEADER_SIZE = 9, PAYLOAD_SIZE_MAX = 16384, PREFIX_SIZE = 5 };
+constexpr int HEADER_SIZE = 9;
+constexpr int PAYLOAD_SIZE_MAX = 16384;
+constexpr int PREFIX_SIZE = 5;
 
 struct frame {
     size_t size;

@@ -12,7 +12,7 @@
 #include "net/base/scan.h"
 #include "net/protocol/http/parser.h"
 
-enum { INPUT_SIZE_MAX = 4096 };
+constexpr int INPUT_SIZE_MAX = 4096;
 
 struct text {
     char data[INPUT_SIZE_MAX];

@@ -10,7 +10,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { PLAIN_MAX = 1 << 18 };
+constexpr int PLAIN_MAX = 1 << 18;
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -13,7 +13,9 @@
 #include "core/base/assert.h"
 #include "core/catalog/member_table.h"
 
-enum { HELD_COUNT = 3, TEXT_SIZE = 300, REPLICAS_MAX = 64 };
+constexpr int HELD_COUNT = 3;
+constexpr int TEXT_SIZE = 300;
+constexpr int REPLICAS_MAX = 64;
 
 struct input {
     const uint8_t *at;

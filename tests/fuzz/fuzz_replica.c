@@ -17,7 +17,8 @@
 #include "core/base/assert.h"
 #include "core/catalog/digest.h"
 
-enum { KEYS_TRIED = 4, REPLICAS_MAX = 64 };
+constexpr int KEYS_TRIED = 4;
+constexpr int REPLICAS_MAX = 64;
 
 struct input {
     const uint8_t *at;

@@ -13,7 +13,10 @@
 #include "core/base/assert.h"
 #include "core/ring/arcs.h"
 
-enum { MEMBERS_MAX = 200, POINTS_MAX = 80000, MEMBER_POINTS_MAX = 67108, KEYS_COUNT = 96 };
+constexpr int MEMBERS_MAX = 200;
+constexpr int POINTS_MAX = 80000;
+constexpr int MEMBER_POINTS_MAX = 67108;
+constexpr int KEYS_COUNT = 96;
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -16,7 +16,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { MACHINES = 2, NAMES = 8 };
+constexpr int MACHINES = 2;
+constexpr int NAMES = 8;
 
 static const struct rf_envelope envelope;
 static const struct rf_address from = {.ip = {10, 0, 0, 9}, .ip_size = 4, .port = 7946};

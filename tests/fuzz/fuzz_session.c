@@ -12,11 +12,9 @@
 
 #include "client/c/connection/session.h"
 
-enum {
-    TOKENS_MAX = 4096,
-    HEARTBEAT_NS = 100,
-    COUNT_MAX = UINT8_MAX / 8,
-};
+constexpr int TOKENS_MAX = 4096;
+constexpr int HEARTBEAT_NS = 100;
+constexpr int COUNT_MAX = UINT8_MAX / 8;
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -10,7 +10,7 @@
 #include "core/security/tokens.h"
 #include "core/value/member.h"
 
-enum { SECRET_SIZE_MIN = 32 };
+constexpr int SECRET_SIZE_MIN = 32;
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

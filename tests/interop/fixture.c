@@ -27,14 +27,12 @@
 #include <time.h>
 #include <unistd.h>
 
-enum {
-    FIXTURE_ENDS_MAX = 4,
-    QUIET_MS = 60000,
-    QUIET_CHECK_MS = 5000,
-    QUIET_SETTLE_MS = 20000, /* until what a starved process has brought about is over */
-    QUIET_MINUTES_MAX = 3,
-    STARVED_MS = 300, /* serf's time for the answer to a probe is 500 ms */
-};
+constexpr int FIXTURE_ENDS_MAX = 4;
+constexpr int QUIET_MS = 60000;
+constexpr int QUIET_CHECK_MS = 5000;
+constexpr int QUIET_SETTLE_MS = 20000; /* until what a starved process has brought about is over */
+constexpr int QUIET_MINUTES_MAX = 3;
+constexpr int STARVED_MS = 300; /* serf's time for the answer to a probe is 500 ms */
 
 static struct {
     char directory[64];
@@ -580,7 +578,7 @@ static struct {
 
 static void *measure_starvation(void *unused)
 {
-    enum { STEP_MS = 20 };
+    constexpr int STEP_MS = 20;
     while (!atomic_load(&starvation.is_over)) {
         uint64_t due_ms = now_ms() + STEP_MS;
         sleep_ms(STEP_MS);

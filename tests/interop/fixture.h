@@ -18,13 +18,11 @@
 #include "core/base/log.h"
 #include "tests/support/time_limit.h"
 
-enum {
-    FIXTURE_PROCESSES_MAX = 32,
-    FIXTURE_ARGUMENTS_MAX = 40,
-    FIXTURE_TEXT_SIZE = 192,
-    FIXTURE_SOON_MS = 10000,
-    FIXTURE_EVENTUALLY_MS = 60000
-};
+constexpr int FIXTURE_PROCESSES_MAX = 32;
+constexpr int FIXTURE_ARGUMENTS_MAX = 40;
+constexpr int FIXTURE_TEXT_SIZE = 192;
+constexpr int FIXTURE_SOON_MS = 10000;
+constexpr int FIXTURE_EVENTUALLY_MS = 60000;
 
 /* A program that runs beside the test. */
 struct process {

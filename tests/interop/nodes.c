@@ -13,7 +13,7 @@
 
 #include "fixture.h"
 
-enum { RUNNING_MAX = 128 };
+constexpr int RUNNING_MAX = 128;
 
 struct rf_gossip_config *node_config(const char *name)
 {

@@ -569,7 +569,7 @@ SCENARIO(a_flood_of_streams_is_bounded_and_passes)
     struct rf_gossip_config *config = node_config("a");
     config->profile = RF_GOSSIP_LAN; /* 10 s for a stream: none of them ends by time */
     struct node a = node_start(config);
-    enum { FLOOD = 3 * RF_GOSSIP_STREAMS_MAX };
+    constexpr int FLOOD = 3 * RF_GOSSIP_STREAMS_MAX;
     int fds[FLOOD];
     for (int i = 0; i < FLOOD; i++) {
         fds[i] = unknown_peer(&a, SOCK_STREAM);
@@ -600,7 +600,8 @@ SCENARIO(streams_together_buffer_no_more_than_their_limit)
                                     "\x00\xac"
                                     "UserStateLen"
                                     "\xce\x01\x3f\x00\x00"; /* 20.9 MB */
-    enum { STREAMS = 12, EACH = 8 << 20 };
+    constexpr int STREAMS = 12;
+    constexpr int EACH = 8 << 20;
     int fds[STREAMS];
     for (int i = 0; i < STREAMS; i++) {
         fds[i] = unknown_peer(&a, SOCK_STREAM);
@@ -804,7 +805,7 @@ SCENARIO(a_consumer_that_falls_behind_is_given_the_whole_list)
     struct rf_gossip_config *config = node_config("a");
     config->has_consumer = true;
     struct node a = node_start(config);
-    enum { CHANGES = RF_GOSSIP_EVENTS_MAX + 500 };
+    constexpr int CHANGES = RF_GOSSIP_EVENTS_MAX + 500;
     char value[16];
     const struct rf_gossip_tag tags[] = {{"n", value}};
     for (int i = 1; i <= CHANGES; i++) {
@@ -885,7 +886,7 @@ SCENARIO(a_consumer_that_falls_behind_still_hears_that_the_name_is_lost)
     config->has_consumer = true;
     struct node a =
         node_start(config); /* no seed: the vote must not begin before the queue is full */
-    enum { CHANGES = RF_GOSSIP_EVENTS_MAX + 10 };
+    constexpr int CHANGES = RF_GOSSIP_EVENTS_MAX + 10;
     char value[16];
     const struct rf_gossip_tag tags[] = {{"n", value}};
     for (int i = 1; i <= CHANGES; i++) {
@@ -1157,7 +1158,7 @@ SCENARIO(news_never_go_back_in_time_under_overload)
     config->has_consumer = true;
     config->log.level_max = RF_LOG_WARN;
     struct node a = node_start(config);
-    enum { CHANGES = 3 * RF_GOSSIP_EVENTS_MAX };
+    constexpr int CHANGES = 3 * RF_GOSSIP_EVENTS_MAX;
     char value[16];
     char goal[16];
     snprintf(goal, sizeof(goal), "%d", CHANGES);

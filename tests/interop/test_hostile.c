@@ -65,7 +65,7 @@ SCENARIO(one_address_cannot_take_every_place_for_streams)
     struct rf_gossip_config *config = node_config("a");
     config->profile = RF_GOSSIP_LAN; /* 10 s for a stream: none of them ends by time */
     struct node a = node_start(config);
-    enum { FLOOD = 2 * RF_GOSSIP_ADDRESS_STREAMS_MAX };
+    constexpr int FLOOD = 2 * RF_GOSSIP_ADDRESS_STREAMS_MAX;
     int fds[FLOOD];
     for (int i = 0; i < FLOOD; i++) {
         fds[i] = unknown_peer_from(&a, SOCK_STREAM, 77);
@@ -96,7 +96,8 @@ SCENARIO(one_address_cannot_hold_all_memory_for_streams)
                                     "\x00\xac"
                                     "UserStateLen"
                                     "\xce\x01\x3f\x00\x00"; /* 20.9 MB */
-    enum { STREAMS = 8, EACH = 12 << 20 };
+    constexpr int STREAMS = 8;
+    constexpr int EACH = 12 << 20;
     int fds[STREAMS];
     for (int i = 0; i < STREAMS; i++) {
         fds[i] = unknown_peer_from(&a, SOCK_STREAM, 77);
@@ -327,7 +328,9 @@ SCENARIO(numbers_out_of_range_are_not_passed_on_to_a_real_agent)
 
 /* ---- more concurrent streams than slots ---- */
 
-enum { NAMES = 50, GUESSES = 4, PARTS_MAX = 255 };
+constexpr int NAMES = 50;
+constexpr int GUESSES = 4;
+constexpr int PARTS_MAX = 255;
 
 /* Everywhere, where no stream can be opened: the system says so at once. */
 static const struct rf_address nowhere[2] = {

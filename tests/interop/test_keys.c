@@ -74,7 +74,7 @@ static bool file_has(const char *name, const char *first, const char *second)
 
 /* ---- threads beside the scenario ---- */
 
-enum { THREADS_MAX = 8 };
+constexpr int THREADS_MAX = 8;
 static struct {
     pthread_t threads[THREADS_MAX];
     size_t count;
@@ -472,7 +472,7 @@ static void *ask_list(void *context)
 
 SCENARIO(many_may_ask_at_once_and_others_are_served_meanwhile)
 {
-    enum { ASKERS = 7 };
+    constexpr int ASKERS = 7;
     keys_file("a", KEY_A, nullptr);
     keys_file("b", KEY_A, nullptr);
     struct node a = file_node("a", nullptr, nullptr);
@@ -495,7 +495,7 @@ SCENARIO(many_may_ask_at_once_and_others_are_served_meanwhile)
 
 /* ---- under load ---- */
 
-enum { LOAD_NODES_MAX = 6 };
+constexpr int LOAD_NODES_MAX = 6;
 static struct {
     struct node nodes[LOAD_NODES_MAX];
     size_t nodes_count;
@@ -530,7 +530,8 @@ static void load_start(const struct node *nodes, size_t nodes_count)
 
 SCENARIO(keys_change_under_load_without_a_member_lost)
 {
-    enum { NODES = 6, ROTATIONS = 4 };
+    constexpr int NODES = 6;
+    constexpr int ROTATIONS = 4;
     static const char *const names[NODES] = {"a", "b", "c", "d", "e", "f"};
     static const char *const keys[] = {KEY_A, KEY_B, KEY_C};
     struct node nodes[NODES];
@@ -708,7 +709,7 @@ SCENARIO(our_key_requests_act_on_agents)
 SCENARIO(keys_change_under_load_among_agents_without_a_member_lost)
 {
     static const char *const keys[] = {KEY_A, KEY_B, KEY_C};
-    enum { ROTATIONS = 3 };
+    constexpr int ROTATIONS = 3;
     struct mixed mixed;
     mixed_start(&mixed);
     load_start(mixed.nodes, 2);

@@ -21,7 +21,7 @@
 #include "nodes.h"
 
 /* Some probes, 4 to 24 s of suspicion, and propagation; the rest is slack for a busy host. */
-enum { FAILURE_MS = 90000 };
+constexpr int FAILURE_MS = 90000;
 
 static const char *registry_program;
 static const char *regfast_program;

@@ -485,7 +485,7 @@ SCENARIO(a_hang_up_does_not_end_a_registry_that_is_leaving)
 
 static void assert_same_answers(const struct registry *a, const struct registry *b)
 {
-    enum { KEYS = 10000 };
+    constexpr int KEYS = 10000;
     static char texts[KEYS][16];
     static struct regfast_key keys[KEYS];
     static struct regfast_owner owners_a[KEYS];
@@ -590,7 +590,7 @@ static struct process *service_register(const char *id, const char *bind,
 
 SCENARIO(a_service_that_crashes_again_and_again_has_keys_exactly_while_it_runs)
 {
-    enum { CRASHES = 4 };
+    constexpr int CRASHES = 4;
     struct registry registry = registry_start("registry", nullptr);
     char bind[96];
     snprintf(bind, sizeof(bind), "%s:%u", fixture_host(), fixture_port());

@@ -78,7 +78,7 @@ static uint64_t push_pulls_count(const struct node *node)
 /* A push/pull would bring them too, soon after a join: so until one was brought without. */
 SCENARIO(tags_that_change_on_either_side_reach_the_other)
 {
-    enum { CHANGES_MAX = 5 };
+    constexpr int CHANGES_MAX = 5;
     struct node node = lan_node("node", nullptr);
     struct agent agent = agent_at("agent", node.address);
     char value[32] = "";

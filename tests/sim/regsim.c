@@ -16,13 +16,12 @@
 #include "tools/common/options.h"
 #include "tools/common/standard_fds.h"
 
-enum {
-    EXIT_FAILED = 1, /* a target was missed, or the report could not be written */
-    EXIT_USAGE = 2,
-    COMMAND_SIZE = 1024,
-};
+constexpr int EXIT_FAILED = 1; /* a target was missed, or the report could not be written */
+constexpr int EXIT_USAGE = 2;
+constexpr int COMMAND_SIZE = 1024;
 
-enum { SEEDS_MAX = 1000000, DURATION_MAX_S = 366 * 86400 };
+constexpr int SEEDS_MAX = 1000000;
+constexpr int DURATION_MAX_S = 366 * 86400;
 
 struct arguments {
     const char *scenario;

@@ -144,7 +144,7 @@ void rf_curve_add(struct rf_curve *curve, double x, double y)
 void rf_report_distribution(struct rf_report *report, const char *panel, const char *x_title,
                             const char *name, struct rf_samples *samples)
 {
-    enum { STEPS = 200 };
+    constexpr int STEPS = 200;
     struct rf_curve *curve = rf_report_curve(report, panel, x_title, "% not later", false, name);
     for (int i = 0; i <= STEPS && samples->count > 0; i++) {
         double percent = 100.0 * i / STEPS;

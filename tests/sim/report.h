@@ -10,7 +10,7 @@
 
 #include "core/base/error.h"
 
-enum { RF_REPORT_TEXT_SIZE = 96 };
+constexpr int RF_REPORT_TEXT_SIZE = 96;
 
 /* ---- samples ---- */
 

@@ -18,7 +18,10 @@
 
 #include "tests/sim/cluster/private.h"
 
-enum { REGISTRIES = 3, NAMES = 16, ADDRESSES = 24, ROUNDS = 12 };
+constexpr int REGISTRIES = 3;
+constexpr int NAMES = 16;
+constexpr int ADDRESSES = 24;
+constexpr int ROUNDS = 12;
 
 static uint64_t below(struct rf_sim *sim, uint64_t bound)
 {
@@ -270,7 +273,7 @@ static void equal_seeds_give_equal_runs(void **state)
 static void a_single_registry_soon_moves_all_names_from_silent_addresses(void **state)
 {
     (void)state;
-    enum { MEMBERS = 8 };
+    constexpr int MEMBERS = 8;
     struct rf_sim sim;
     rf_sim_init(&sim, 1);
     sim.registries_count = 1;
@@ -336,7 +339,8 @@ static void split(struct rf_sim *sim)
 static void halves_that_have_purged_each_other_are_listed_again_soon(void **state)
 {
     (void)state;
-    enum { NODES = 200, RUNS = 4 };
+    constexpr int NODES = 200;
+    constexpr int RUNS = 4;
     double sum = 0;
     for (uint64_t seed = 1; seed <= RUNS; seed++) {
         struct rf_sim sim;
@@ -360,7 +364,9 @@ static void halves_that_have_purged_each_other_are_listed_again_soon(void **stat
 static void a_resumed_registry_soon_drops_the_members_that_departed_meanwhile(void **state)
 {
     (void)state;
-    enum { NODES = 9, DEPARTED = 4, RUNS = 20 };
+    constexpr int NODES = 9;
+    constexpr int DEPARTED = 4;
+    constexpr int RUNS = 20;
     double sum = 0;
     for (uint64_t seed = 1; seed <= RUNS; seed++) {
         struct rf_sim sim;
@@ -388,7 +394,9 @@ static void a_resumed_registry_soon_drops_the_members_that_departed_meanwhile(vo
 static void a_moved_registry_soon_drops_a_member_that_dies_at_its_start(void **state)
 {
     (void)state;
-    enum { NODES = 32, MEMBER = 20, RUNS = 20 };
+    constexpr int NODES = 32;
+    constexpr int MEMBER = 20;
+    constexpr int RUNS = 20;
     double worst = 0;
     for (uint64_t seed = 1; seed <= RUNS; seed++) {
         struct rf_sim sim;
@@ -462,7 +470,8 @@ static double seconds_to_verify(struct rf_sim *sim, size_t count,
 /* One registry or all are paused, with or without their network. Members end, start, or do both. */
 static double seconds_after_absence(uint64_t seed, size_t count)
 {
-    enum { NEW = 2, BRIEF = 2 };
+    constexpr int NEW = 2;
+    constexpr int BRIEF = 2;
     struct rf_sim sim;
     start_formed(&sim, seed, count);
     const size_t away_count = seed % 3 == 0 ? sim.registries_count : 1;
@@ -540,7 +549,8 @@ static void
 all_new_registries_list_the_old_members_when_they_have_verified_their_start(void **state)
 {
     (void)state;
-    enum { NODES = 64, NEWCOMER = NODES - 1 };
+    constexpr int NODES = 64;
+    constexpr int NEWCOMER = NODES - 1;
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct rf_sim sim;
         start_formed(&sim, seed, NODES);
@@ -577,7 +587,7 @@ all_new_registries_list_the_old_members_when_they_have_verified_their_start(void
 
 /* ---- two processes with one name ---- */
 
-enum { TWIN = 4 };
+constexpr int TWIN = 4;
 
 static bool has_a_twin_lost(const struct rf_sim *sim)
 {
@@ -588,7 +598,8 @@ static bool has_a_twin_lost(const struct rf_sim *sim)
 static void a_process_that_resumes_after_its_replacement_waits(void **state)
 {
     (void)state;
-    enum { NODES = 12, SECOND = NODES - 1 };
+    constexpr int NODES = 12;
+    constexpr int SECOND = NODES - 1;
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct rf_sim sim;
         rf_sim_init(&sim, seed);
@@ -670,7 +681,8 @@ static void block_udp(struct rf_sim *sim, size_t index)
 static void a_purged_member_without_udp_is_listed_soon_after_its_restart(void **state)
 {
     (void)state;
-    enum { NODES = 48, MEMBER = 20 };
+    constexpr int NODES = 48;
+    constexpr int MEMBER = 20;
     for (uint64_t seed = 1; seed <= 4; seed++) {
         struct rf_sim sim;
         start_formed(&sim, seed, NODES);

@@ -282,7 +282,9 @@ static void a_graceful_leave_is_seen_as_left_everywhere(void **state)
 /* Gossip may deliver the `dead` message of a member before its leave intent. */
 static void deployment(struct rf_sim *sim)
 {
-    enum { REGISTRIES = 3, NODES = 8, RESTARTS = 200 };
+    constexpr int REGISTRIES = 3;
+    constexpr int NODES = 8;
+    constexpr int RESTARTS = 200;
     sim->registries_count = REGISTRIES;
     start_joined(sim, NODES);
     for (size_t i = 0; i < RESTARTS; i++) {
@@ -640,7 +642,7 @@ static void a_member_that_is_isolated_keeps_its_name_until_it_is_declared_dead(v
 
 static void replaced_while_silent(struct rf_sim *sim)
 {
-    enum { REGISTRIES = 2 };
+    constexpr int REGISTRIES = 2;
     sim->registries_count = REGISTRIES;
     start_twenty(sim);
     rf_sim_crash(sim, 2);
@@ -734,7 +736,7 @@ static void newcomer_at_smaller_address(struct rf_sim *sim)
 /* Node 0 has run alone for a minute when it meets four others, of whom node 1 has its name. */
 static void loner_that_is_older(struct rf_sim *sim)
 {
-    enum { NODES = 5 };
+    constexpr int NODES = 5;
     rf_sim_start(sim, NODES);
     rf_sim_kill(sim, 0);
     rf_sim_kill(sim, 1);

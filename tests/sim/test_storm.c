@@ -20,7 +20,7 @@
 
 static const uint64_t default_seeds[] = {1, 2, 3, 20261123, 0xfeedfacecafe};
 
-enum { HEAL_S = 60 }; /* from the last restart until all views are right */
+constexpr int HEAL_S = 60; /* from the last restart until all views are right */
 
 struct storm {
     size_t nodes_count;
@@ -43,7 +43,7 @@ struct restart {
     uint32_t joins_done_before;
 };
 
-enum { NODES_MAX = 128 };
+constexpr int NODES_MAX = 128;
 
 static struct restart restarts[NODES_MAX];
 

@@ -51,7 +51,7 @@ void rf_watch_end(struct rf_watch *watch, struct rf_sim *sim)
 
 void rf_joining_step(struct rf_sim *sim, void *context)
 {
-    enum { PAUSE_MAX_S = 30 };
+    constexpr int PAUSE_MAX_S = 30;
     struct rf_joining *joining = context;
     struct rf_sim_node *node = &sim->nodes[joining->index];
     if (node->serf == nullptr || (joining->tries > 0 && node->generation != joining->generation)) {

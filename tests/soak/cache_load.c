@@ -23,7 +23,9 @@
 #include "client/c/regfast.h"
 #include "core/base/random.h"
 
-enum { BATCH = 2000, CACHES_MAX = 64, KEY_SIZE = 12 };
+constexpr int BATCH = 2000;
+constexpr int CACHES_MAX = 64;
+constexpr int KEY_SIZE = 12;
 
 static const double zipf_exponent = 0.9;
 

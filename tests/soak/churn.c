@@ -34,18 +34,17 @@
 #include "core/catalog/digest.h"
 #include "core/catalog/member_table.h"
 
-enum {
-    GROUPS_COUNT = 4,
-    IDS_COUNT = 24,    /* of each group: at most */
-    REPLICAS_MAX = 40, /* small rings, so that even the sanitizers keep up with the writer */
-    READERS_MAX = 256,
-    LOOKUPS_OF_SECTION = 64,
-    LOOKUPS_OF_LONG_SECTION = 4096, /* one section in 64: outlives several publications */
-    SECTIONS_OF_REGISTRATION = 500, /* then the reader's record goes to the next one */
-    INTERVAL_NS = 1000 * 1000,
-    CACHE_SIZE = 20000, /* bytes: any one ring fits, but not all four */
-    LARGE_POINTS = 300, /* about half of the rings */
-};
+constexpr int GROUPS_COUNT = 4;
+constexpr int IDS_COUNT = 24; /* of each group: at most */
+/* small rings, so that even the sanitizers keep up with the writer */
+constexpr int REPLICAS_MAX = 40;
+constexpr int READERS_MAX = 256;
+constexpr int LOOKUPS_OF_SECTION = 64;
+constexpr int LOOKUPS_OF_LONG_SECTION = 4096; /* one section in 64: outlives several publications */
+constexpr int SECTIONS_OF_REGISTRATION = 500; /* then the reader's record goes to the next one */
+constexpr int INTERVAL_NS = 1000 * 1000;
+constexpr int CACHE_SIZE = 20000; /* bytes: any one ring fits, but not all four */
+constexpr int LARGE_POINTS = 300; /* about half of the rings */
 
 static const char *const group_names[GROUPS_COUNT] = {"api", "db", "queue", "web"};
 

@@ -30,13 +30,11 @@
 #include "tests/interop/fixture.h"
 #include "tests/interop/nodes.h"
 
-enum {
-    NODES = 4, /* of ours; the first is the victim */
-    AGENTS = 2,
-    POOL = 1024, /* different datagrams */
-    BATCH = 64,
-    SIZE_MAX_BYTES = 300,
-};
+constexpr int NODES = 4; /* of ours; the first is the victim */
+constexpr int AGENTS = 2;
+constexpr int POOL = 1024; /* different datagrams */
+constexpr int BATCH = 64;
+constexpr int SIZE_MAX_BYTES = 300;
 
 static unsigned seconds = 3;
 static unsigned packets_per_second = 20000;

@@ -24,13 +24,11 @@
 
 #include "core/sync/hazard.h"
 
-enum {
-    WORDS = 64,
-    READERS_MAX = 64,
-    VALUES = 256, /* used again in turn: as malloc does, and worse */
-    SECTIONS_OF_LINE = 10000,
-    FAULT_EVERY = 64,
-};
+constexpr int WORDS = 64;
+constexpr int READERS_MAX = 64;
+constexpr int VALUES = 256; /* used again in turn: as malloc does, and worse */
+constexpr int SECTIONS_OF_LINE = 10000;
+constexpr int FAULT_EVERY = 64;
 
 struct value {
     struct rf_hazard_value hazard;

@@ -34,7 +34,9 @@
 #include "lookups_oracle.h"
 #include "tests/interop/fixture.h"
 
-enum { CALL_TIMEOUT_MS = 3000, UNDER_WAY_MAX = 4000, ERRORS_SHOWN = 10 };
+constexpr int CALL_TIMEOUT_MS = 3000;
+constexpr int UNDER_WAY_MAX = 4000;
+constexpr int ERRORS_SHOWN = 10;
 
 static unsigned seconds;
 static unsigned rate = 10000;
@@ -56,15 +58,15 @@ static struct regfast_client *client_new(void)
 
 /* ---- local answers ---- */
 
-enum {
-    READERS = 2,
-    STATES_COUNT = REGFAST_WATCH_ALONE + 1,
-    READ_PAUSE_MS = 5,
-    AGE_STALE_MS = 5000, /* all registries are away for longer than that at times, in long runs */
-    EQUAL_MS = 2000, /* after the churn; in short runs, beside other tests, it is only reported */
-    EQUAL_MS_MAX = 60000,
-    LONG_SECONDS = 60,
-};
+constexpr int READERS = 2;
+constexpr int STATES_COUNT = REGFAST_WATCH_ALONE + 1;
+constexpr int READ_PAUSE_MS = 5;
+/* all registries are away for longer than that at times, in long runs */
+constexpr int AGE_STALE_MS = 5000;
+/* after the churn; in short runs, beside other tests, it is only reported */
+constexpr int EQUAL_MS = 2000;
+constexpr int EQUAL_MS_MAX = 60000;
+constexpr int LONG_SECONDS = 60;
 
 struct reader {
     struct regfast_watch *watch;

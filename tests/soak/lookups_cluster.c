@@ -18,13 +18,11 @@
 #include "core/base/random.h"
 #include "tests/interop/fixture.h"
 
-enum {
-    CHURNERS = 5,
-    REPLICAS = 100,
-    RUNS_MAX = 4096, /* of one registry */
-    LEAVE_TIMEOUT_MS = 12000,
-    KNOWN_MS = 60000, /* the host may be busy */
-};
+constexpr int CHURNERS = 5;
+constexpr int REPLICAS = 100;
+constexpr int RUNS_MAX = 4096; /* of one registry */
+constexpr int LEAVE_TIMEOUT_MS = 12000;
+constexpr int KNOWN_MS = 60000; /* the host may be busy */
 
 struct registry {
     struct process *process;

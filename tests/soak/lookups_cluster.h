@@ -10,7 +10,8 @@
 
 #include "client/c/regfast.h"
 
-enum { REGISTRIES = 3, MEMBERS = 50 };
+constexpr int REGISTRIES = 3;
+constexpr int MEMBERS = 50;
 
 #define GROUP "web"
 

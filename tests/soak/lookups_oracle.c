@@ -19,14 +19,12 @@
 #include "lookups_cluster.h"
 #include "tests/interop/fixture.h"
 
-enum {
-    KNOWN_MAX = 4096, /* of one registry; the oldest go */
-    WAITING_MAX = 16384,
-    TIMEOUT_MS = 1500, /* before answers are checked */
-    READ_PAUSE_MS = 3,
-    READ_TIMEOUT_MS = 500,
-    WRONG_SHOWN = 5,
-};
+constexpr int KNOWN_MAX = 4096; /* of one registry; the oldest go */
+constexpr int WAITING_MAX = 16384;
+constexpr int TIMEOUT_MS = 1500; /* before answers are checked */
+constexpr int READ_PAUSE_MS = 3;
+constexpr int READ_TIMEOUT_MS = 500;
+constexpr int WRONG_SHOWN = 5;
 
 struct known {
     int registry;

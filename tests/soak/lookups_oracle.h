@@ -11,7 +11,7 @@
 
 #include <stdint.h>
 
-enum { ANSWERS_MAX = 64 };
+constexpr int ANSWERS_MAX = 64;
 
 /* Owners of the keys first_key, first_key + 1 ..., each 8 bytes as this host has them. */
 struct answers {

@@ -14,7 +14,8 @@
 
 #include "core/sync/queue.h"
 
-enum { CAPACITY = 64, ITEMS_COUNT = 4 * CAPACITY };
+constexpr int CAPACITY = 64;
+constexpr int ITEMS_COUNT = 4 * CAPACITY;
 
 /* Written again once round, long after the consumer let go of it: more items than fit the queue. */
 struct item {

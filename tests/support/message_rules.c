@@ -10,7 +10,10 @@
 #include "gossip/codec/serf_message.h"
 #include "gossip/table/names.h"
 
-enum { META_MAX = 512, PARTS_MAX = 127, NEST_MAX = 4, FIELDS_MAX = 16 };
+constexpr int META_MAX = 512;
+constexpr int PARTS_MAX = 127;
+constexpr int NEST_MAX = 4;
+constexpr int FIELDS_MAX = 16;
 
 #define INCARNATION_MAX (UINT32_MAX - (1u << 20))
 

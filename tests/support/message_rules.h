@@ -10,7 +10,7 @@
 #include "core/base/slice.h"
 #include "core/encoding/address.h"
 
-enum { MESSAGE_RULES_NAMES_MAX = 256 };
+constexpr int MESSAGE_RULES_NAMES_MAX = 256;
 
 /* The addresses sent to a peer, by node name. A zeroed struct is empty. */
 struct message_rules_view {

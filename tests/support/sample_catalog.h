@@ -12,11 +12,9 @@
 #include "core/catalog/member_table.h"
 #include "core/ring/arcs.h"
 
-enum {
-    SAMPLE_WEB_COUNT = 3,
-    SAMPLE_BIG_COUNT = 400, /* with ids and addresses of 200 bytes: 160 KB, three pages */
-    SAMPLE_BIG_NAME_SIZE = 200,
-};
+constexpr int SAMPLE_WEB_COUNT = 3;
+constexpr int SAMPLE_BIG_COUNT = 400; /* with ids and addresses of 200 bytes: 160 KB, three pages */
+constexpr int SAMPLE_BIG_NAME_SIZE = 200;
 
 static inline void sample_put(struct rf_member_table *table, const char *group, const char *id,
                               const char *addr, uint32_t replicas, enum rf_member_state state)

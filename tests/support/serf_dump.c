@@ -9,7 +9,7 @@
 #include "gossip/envelope/compress.h"
 #include "tests/support/gossip_codec.h"
 
-enum { PATH_SIZE = 256 };
+constexpr int PATH_SIZE = 256;
 
 /* ---- values ---- */
 
@@ -327,7 +327,7 @@ static int put_encoded_filters(FILE *out, const char *path, struct rf_slice enco
         fprintf(out, "%s.Filters=nil\n", path);
         return 0;
     }
-    enum { FILTERS_MAX = 16 };
+    constexpr int FILTERS_MAX = 16;
     struct rf_slice filters[FILTERS_MAX];
     size_t count = 0;
     struct rf_cursor cursor = rf_cursor_array(encoded);

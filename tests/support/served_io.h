@@ -9,9 +9,7 @@
 #include "core/base/clock.h"
 #include "tests/support/served.h"
 
-enum {
-    TIMEOUT_MS = 60 * 1000, /* for what takes milliseconds: only a hang gets here */
-};
+constexpr int TIMEOUT_MS = 60 * 1000; /* for what takes milliseconds: only a hang gets here */
 
 static enum rf_io served_io;
 

@@ -27,9 +27,7 @@
 #include "net/server/server.h"
 #include "tests/support/sample_catalog.h"
 
-enum {
-    TEST_TIMEOUT_MS = 60 * 1000, /* for what takes milliseconds: only a hang gets here */
-};
+constexpr int TEST_TIMEOUT_MS = 60 * 1000; /* for what takes milliseconds: only a hang gets here */
 
 struct test_server {
     struct rf_publisher publisher;

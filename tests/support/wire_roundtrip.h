@@ -14,7 +14,7 @@
 #include "core/wire/member.h"
 
 /* Not to be taken for any code of a decoder. */
-enum { WIRE_ROUNDTRIP_DIFFERS = 1 };
+constexpr int WIRE_ROUNDTRIP_DIFFERS = 1;
 
 static inline bool wire_same(const uint8_t *frame, size_t size, const uint8_t *again,
                              size_t again_size)

@@ -19,11 +19,9 @@
 #include "core/base/text.h"
 #include "core/base/thread.h"
 
-enum {
-    BUFFER_SIZE = 256 * 1024,
-    LOG_LINE_SIZE = 1024 + 64, /* the longest rf_log line, plus its prefix */
-    CRASH_TIMEOUT_MS = 200,
-};
+constexpr int BUFFER_SIZE = 256 * 1024;
+constexpr int LOG_LINE_SIZE = 1024 + 64; /* the longest rf_log line, plus its prefix */
+constexpr int CRASH_TIMEOUT_MS = 200;
 
 struct buffer {
     size_t used; /* bytes */

@@ -18,11 +18,9 @@
 #include "tools/common/suggest.h"
 #include "tools/common/table.h"
 
-enum {
-    PRINT_WIDTH = 80,
-    PRINT_INDENT = 8,         /* of the help text below an option */
-    HOST_PORT_SIZE_MAX = 300, /* longest host, brackets, colon and a zero-padded port */
-};
+constexpr int PRINT_WIDTH = 80;
+constexpr int PRINT_INDENT = 8;         /* of the help text below an option */
+constexpr int HOST_PORT_SIZE_MAX = 300; /* longest host, brackets, colon and a zero-padded port */
 
 int rf_options_parse_number(const char *name, const char *text, uint64_t min, uint64_t max,
                             uint64_t *ret_number, struct rf_error *err)

@@ -14,10 +14,8 @@
 
 #include "core/base/error.h"
 
-enum {
-    RF_OPTION_LIST_MAX = 1000, /* repetitions of a TEXT_LIST option */
-    RF_OPTION_NAME_SIZE = 64,
-};
+constexpr int RF_OPTION_LIST_MAX = 1000; /* repetitions of a TEXT_LIST option */
+constexpr int RF_OPTION_NAME_SIZE = 64;
 
 /* Each comment names the field of struct rf_option that receives the value. */
 enum rf_option_type {

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-enum { NAME_SIZE_MAX = 64 /* longer input is not a typo */ };
+constexpr int NAME_SIZE_MAX = 64; /* longer input is not a typo */
 
 /* Optimal string alignment distance. Both strings have at most NAME_SIZE_MAX bytes. */
 static size_t distance(const char *a, const char *b)

@@ -11,11 +11,9 @@
 #include "core/base/text.h"
 #include "tools/common/terminal.h"
 
-enum {
-    GAP = 2,            /* spaces between columns */
-    TEXT_WIDTH_MIN = 9, /* shorter abbreviations are unrecognizable */
-    PROSE_WIDTH_MIN = 20,
-};
+constexpr int GAP = 2;            /* spaces between columns */
+constexpr int TEXT_WIDTH_MIN = 9; /* shorter abbreviations are unrecognizable */
+constexpr int PROSE_WIDTH_MIN = 20;
 
 static const char ellipsis[] = "\xe2\x80\xa6"; /* U+2026 */
 

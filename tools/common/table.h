@@ -13,7 +13,7 @@
 
 #include "core/base/error.h"
 
-enum { RF_COLUMNS_MAX = 16 };
+constexpr int RF_COLUMNS_MAX = 16;
 
 enum rf_column_kind {
     RF_TEXT,     /* elided if the terminal is too narrow */

@@ -6,7 +6,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-enum { COLUMNS_DEFAULT = 80 };
+constexpr int COLUMNS_DEFAULT = 80;
 
 static bool wants_colours(void)
 {

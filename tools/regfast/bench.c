@@ -19,7 +19,7 @@
 const char *const rf_cli_benchmarks[] = {"load",    "client",  "ceiling", "compare", "scale",
                                          "members", "respond", "ring",    "local",   nullptr};
 
-enum { BENCHMARKS_COUNT = sizeof(rf_cli_benchmarks) / sizeof(char *) - 1 };
+constexpr int BENCHMARKS_COUNT = sizeof(rf_cli_benchmarks) / sizeof(char *) - 1;
 
 static void find_program(char ret_path[PATH_MAX])
 {

@@ -5,7 +5,7 @@
  */
 #include "tools/regfast/commands.h"
 
-enum { ARGUMENTS_ANY = 1 << 20 /* more than a command line holds */ };
+constexpr int ARGUMENTS_ANY = 1 << 20; /* more than a command line holds */
 
 /* Help lines are printed verbatim and must fit in 80 columns. */
 static const struct cli_command commands[] = {

@@ -12,10 +12,8 @@
 #include "core/placement/placement.h"
 #include "tools/regfast/commands.h"
 
-enum {
-    QUERY_TIMEOUT_MS = 300, /* the user is waiting at a prompt */
-    WORD_SIZE = 64,         /* of a word in a command's synopsis */
-};
+constexpr int QUERY_TIMEOUT_MS = 300; /* the user is waiting at a prompt */
+constexpr int WORD_SIZE = 64;         /* of a word in a command's synopsis */
 
 /* The parsed words before the cursor. */
 struct input {

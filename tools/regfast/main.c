@@ -18,11 +18,9 @@
 #include "tools/common/standard_fds.h"
 #include "tools/regfast/commands.h"
 
-enum {
-    QUERY_TIMEOUT_MS = 3000,
-    OVERVIEW_TIMEOUT_MS = 600, /* a missing registry should be reported within a second */
-    ADMIN_TIMEOUT_MS = 60000,  /* the registry may query all other nodes */
-};
+constexpr int QUERY_TIMEOUT_MS = 3000;
+constexpr int OVERVIEW_TIMEOUT_MS = 600; /* a missing registry should be reported within a second */
+constexpr int ADMIN_TIMEOUT_MS = 60000;  /* the registry may query all other nodes */
 
 static struct rf_options_given given; /* owns the values of the options */
 

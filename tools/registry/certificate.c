@@ -3,7 +3,8 @@
 
 #include "core/base/clock.h"
 
-enum { HOUR_S = 3600, DAY_S = 24 * HOUR_S };
+constexpr int HOUR_S = 3600;
+constexpr int DAY_S = 24 * HOUR_S;
 
 #define REMEDY "run `regfast secure renew`, or ask your issuer, and replace the file"
 

@@ -14,10 +14,8 @@
 #include "tools/common/options.h"
 #include "tools/registry/cpu_quota.h"
 
-enum {
-    ID_HOST_SIZE_MAX =
-        RF_GOSSIP_OWN_NAME_SIZE_MAX - sizeof("-4294967295"), /* port or pid follows */
-};
+constexpr int ID_HOST_SIZE_MAX =
+    RF_GOSSIP_OWN_NAME_SIZE_MAX - sizeof("-4294967295"); /* port or pid follows */
 
 static const struct rf_options *const options = &rf_registry_options;
 

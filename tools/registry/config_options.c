@@ -5,9 +5,7 @@
 #include "core/security/secure_dir.h"
 #include "net/server/dns/sockets.h"
 
-enum {
-    TIMEOUT_MS_MAX = 24 * 3600 * 1000, /* a day */
-};
+constexpr int TIMEOUT_MS_MAX = 24 * 3600 * 1000; /* a day */
 
 static struct rf_registry_config values;
 static char setting_help[RF_GOSSIP_SETTINGS_COUNT][512]; /* filled before it is printed */
@@ -26,18 +24,16 @@ static const char *const family_choices[] = {"ipv4", "ipv6", nullptr};
 static const char *const lease_store_choices[] = {"embedded", "etcd", nullptr};
 
 /* Sections of -help-all. -help shows only the first. */
-enum {
-    HELP_FIRST = 1 << 0,
-    HELP_ENCRYPTION = 1 << 1,
-    HELP_KEYS = 1 << 2,
-    HELP_CLIENTS = 1 << 3,
-    HELP_OPERATION = 1 << 4,
-    HELP_TIMING = 1 << 5,
-    HELP_GOSSIP_OPTIONS = 1 << 6,
-    HELP_TLS = 1 << 7,
-    HELP_ETCD = 1 << 8,
-    HELP_KUBERNETES = 1 << 9,
-};
+constexpr int HELP_FIRST = 1 << 0;
+constexpr int HELP_ENCRYPTION = 1 << 1;
+constexpr int HELP_KEYS = 1 << 2;
+constexpr int HELP_CLIENTS = 1 << 3;
+constexpr int HELP_OPERATION = 1 << 4;
+constexpr int HELP_TIMING = 1 << 5;
+constexpr int HELP_GOSSIP_OPTIONS = 1 << 6;
+constexpr int HELP_TLS = 1 << 7;
+constexpr int HELP_ETCD = 1 << 8;
+constexpr int HELP_KUBERNETES = 1 << 9;
 
 static const struct {
     uint32_t scope;

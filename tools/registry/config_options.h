@@ -18,11 +18,10 @@
 #include "tools/registry/config_security.h"
 #include "tools/registry/config_sources.h"
 
-enum {
-    RF_REGISTRY_PORT_DEFAULT = 9800,
-    RF_CONFIG_RELOADABLE = 1 << 27, /* flag in rf_option.scope: SIGHUP applies a new value */
-    RF_REGISTRY_ADDRESS_SIZE = RF_HOST_SIZE_MAX + sizeof("[]:65535"),
-};
+constexpr int RF_REGISTRY_PORT_DEFAULT = 9800;
+/* flag in rf_option.scope: SIGHUP applies a new value */
+constexpr int RF_CONFIG_RELOADABLE = 1 << 27;
+constexpr int RF_REGISTRY_ADDRESS_SIZE = RF_HOST_SIZE_MAX + sizeof("[]:65535");
 
 struct rf_registry_config {
     /* Print something and exit. If one is set, no other field is. */

@@ -14,12 +14,10 @@
 #define PREFIX "REGFAST_"
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789-_"
 
-enum {
-    ORIGIN_SIZE = 128,
-    LINES_MAX = 10000,     /* bounds the memory of lists */
-    LINE_SIZE_MAX = 65536, /* with its comment */
-    SOURCE_COLUMN = 44,
-};
+constexpr int ORIGIN_SIZE = 128;
+constexpr int LINES_MAX = 10000;     /* bounds the memory of lists */
+constexpr int LINE_SIZE_MAX = 65536; /* with its comment */
+constexpr int SOURCE_COLUMN = 44;
 
 static const struct rf_option *find(const struct rf_options *options, const char *name)
 {

@@ -14,13 +14,12 @@
 #define RF_CONFIG_SOURCES_PATH_DEFAULT "/etc/regfast/registry.conf"
 
 /* Flags in rf_option.scope. */
-enum {
-    RF_CONFIG_SOURCES_NO_FILE = 1 << 28,
-    RF_CONFIG_SOURCES_NO_VARIABLE = 1 << 29,
-    /* An empty variable is an error, because a missing secret must not turn protection off. */
-    RF_CONFIG_SOURCES_SECURITY = 1 << 30,
-    RF_CONFIG_SOURCES_COMMAND_ONLY = RF_CONFIG_SOURCES_NO_FILE | RF_CONFIG_SOURCES_NO_VARIABLE,
-};
+constexpr int RF_CONFIG_SOURCES_NO_FILE = 1 << 28;
+constexpr int RF_CONFIG_SOURCES_NO_VARIABLE = 1 << 29;
+/* An empty variable is an error, because a missing secret must not turn protection off. */
+constexpr int RF_CONFIG_SOURCES_SECURITY = 1 << 30;
+constexpr int RF_CONFIG_SOURCES_COMMAND_ONLY =
+    RF_CONFIG_SOURCES_NO_FILE | RF_CONFIG_SOURCES_NO_VARIABLE;
 
 struct rf_config_sources {
     const struct rf_options *options;

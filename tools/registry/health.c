@@ -5,13 +5,12 @@
 
 #include <sys/param.h>
 
-enum {
-    CHECK_INTERVAL_S = 1,
-    PAUSE_S = 3,   /* a longer gap between two checks means that the whole process was paused */
-    STALLED_S = 5, /* even an idle reconciler has a round each second */
-    HUNG_S = 30,   /* as WatchdogSec in the packaged unit */
-    LIVENESS_INTERVAL_S = 5, /* each check of liveness wakes all workers */
-};
+constexpr int CHECK_INTERVAL_S = 1;
+/* a longer gap between two checks means that the whole process was paused */
+constexpr int PAUSE_S = 3;
+constexpr int STALLED_S = 5;           /* even an idle reconciler has a round each second */
+constexpr int HUNG_S = 30;             /* as WatchdogSec in the packaged unit */
+constexpr int LIVENESS_INTERVAL_S = 5; /* each check of liveness wakes all workers */
 
 /* A pause of the process starts no alarm, and does not end one that `was_late` reports. */
 static bool is_late(const struct rf_health_monitor *monitor, uint64_t progress_ns, uint64_t limit_s,

@@ -25,22 +25,22 @@
 #include "tools/registry/metrics.h"
 #include "tools/registry/registry.h"
 
-enum {
-    EXIT_START = 1, /* such as a port in use, or out of memory */
-    EXIT_USAGE = 2,
-    EXIT_FORCED = 1,    /* a second signal interrupted the shutdown */
-    EXIT_THREAD = 1,    /* a worker has failed, or a thread hangs */
-    EXIT_NAME_LOST = 1, /* this node lost a name conflict */
+constexpr int EXIT_START = 1; /* such as a port in use, or out of memory */
+constexpr int EXIT_USAGE = 2;
+constexpr int EXIT_FORCED = 1;    /* a second signal interrupted the shutdown */
+constexpr int EXIT_THREAD = 1;    /* a worker has failed, or a thread hangs */
+constexpr int EXIT_NAME_LOST = 1; /* this node lost a name conflict */
 
-    SIGNALS_APART_MS = 100,     /* timeout(1) signals a process and then its group: one request */
-    STOP_TIMEOUT_MS = 5 * 1000, /* for clients to read their last replies */
-    LOG_TIMEOUT_MS = 1000,      /* for the log's reader to make progress */
-    FORCED_LOG_TIMEOUT_MS = 200,
+/* timeout(1) signals a process and then its group: one request */
+constexpr int SIGNALS_APART_MS = 100;
+constexpr int STOP_TIMEOUT_MS = 5 * 1000; /* for clients to read their last replies */
+constexpr int LOG_TIMEOUT_MS = 1000;      /* for the log's reader to make progress */
+constexpr int FORCED_LOG_TIMEOUT_MS = 200;
 
-    HAND_OVER_TIMEOUT_MS = 1000, /* replaces STOP_TIMEOUT_MS under systemd */
+constexpr int HAND_OVER_TIMEOUT_MS = 1000; /* replaces STOP_TIMEOUT_MS under systemd */
 
-    OTHER_FDS_COUNT = 8192, /* an allowance for descriptors other than client connections */
-};
+/* an allowance for descriptors other than client connections */
+constexpr int OTHER_FDS_COUNT = 8192;
 
 /* Each connection needs a descriptor, and the soft limit is often only 1024. Returns 0 or a
  * negative errno value. After a failure, *ret_wanted is the limit that was refused. */
@@ -267,7 +267,7 @@ static void reload(struct rf_registry *registry)
 {
     static int (*const parts[])(struct rf_registry *, struct rf_error *) = {
         reload_tokens, reload_certificate, reload_keys, reload_options};
-    enum { PARTS_COUNT = sizeof(parts) / sizeof(parts[0]) };
+    constexpr int PARTS_COUNT = sizeof(parts) / sizeof(parts[0]);
     rf_notify_send(&registry->notify, -1, "RELOADING=1\nMONOTONIC_USEC=%llu",
                    (unsigned long long)(rf_clock_ns() / 1000));
     struct rf_error errors[PARTS_COUNT] = {};

@@ -11,7 +11,7 @@
 /* An empty file in the data directory: the last run had a placement other than the default. */
 #define FILE_NAME "other-placement"
 
-enum { SEEDS_WAIT_MS = 1000 };
+constexpr int SEEDS_WAIT_MS = 1000;
 
 /* A failure only makes a later start without -placement more or less strict. */
 static void set_file(const struct rf_registry_placement *placement, bool is_wanted)

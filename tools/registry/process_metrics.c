@@ -11,7 +11,7 @@
 
 #include "core/base/clock.h"
 
-enum { FD_SCAN_INTERVAL_S = 15 }; /* the cost of a scan grows with the number of connections */
+constexpr int FD_SCAN_INTERVAL_S = 15; /* the cost of a scan grows with the number of connections */
 
 RF_COUNTERS_INFO(rf_process_counters_info, RF_PROCESS_COUNTERS);
 

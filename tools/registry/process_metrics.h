@@ -22,7 +22,7 @@
 
 RF_COUNTERS_STRUCT(rf_process_counters, RF_PROCESS_COUNTERS);
 
-enum { RF_PROCESS_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_PROCESS_COUNTERS) };
+constexpr int RF_PROCESS_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_PROCESS_COUNTERS);
 
 extern const struct rf_counter_info rf_process_counters_info[RF_PROCESS_COUNTERS_COUNT];
 

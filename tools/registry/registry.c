@@ -15,16 +15,15 @@
 #include "net/peer/frame.h"
 #include "net/transport/tcp.h"
 
-enum {
-    /* During a restart new clients wait for this and the hand-over; a libregfast call allows 3 s.
-     */
-    MEMBERS_WAIT_MS = 1500,
+/* During a restart new clients wait for this and the hand-over; a libregfast call allows 3 s.
+ */
+constexpr int MEMBERS_WAIT_MS = 1500;
 
-    /* Descriptors. */
-    FDS_ALWAYS_OPEN = 32,
-    FDS_OF_WORKER = 4,
-    FDS_KEPT = 256, /* up to 192 for gossip streams, 16 for the admin socket, 48 for peers */
-};
+/* Descriptors. */
+constexpr int FDS_ALWAYS_OPEN = 32;
+constexpr int FDS_OF_WORKER = 4;
+/* up to 192 for gossip streams, 16 for the admin socket, 48 for peers */
+constexpr int FDS_KEPT = 256;
 
 static_assert((int)RF_STORE_SOCKETS_MAX == (int)RF_WORKERS_MAX, "a socket for each worker");
 

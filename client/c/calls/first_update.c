@@ -9,7 +9,7 @@
 #include "core/base/clock.h"
 #include "core/base/grow.h"
 
-enum { CLOSE_CHECK_MS = 50 }; /* how soon regfast_close in another thread is noticed */
+constexpr int CLOSE_CHECK_MS = 50; /* how soon regfast_close in another thread is noticed */
 
 /* One entry of a page. */
 struct change {

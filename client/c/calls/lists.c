@@ -14,9 +14,7 @@
 #include "core/base/text.h"
 #include "core/catalog/catalog.h"
 
-enum {
-    RESTARTS_MAX = 8, /* bounds the retries after failed connections */
-};
+constexpr int RESTARTS_MAX = 8; /* bounds the retries after failed connections */
 
 /* Why the next page does not continue a list. */
 enum { NEW_CONNECTION = 1, NEW_VERSION };

@@ -11,11 +11,9 @@
 #include "core/base/clock.h"
 #include "core/base/random.h"
 
-enum {
-    CONNECT_TIMEOUT_MS_DEFAULT = 1000,
-    CALL_TIMEOUT_MS_DEFAULT = 3000,
-    HEARTBEAT_MS_DEFAULT = 2000,
-};
+constexpr int CONNECT_TIMEOUT_MS_DEFAULT = 1000;
+constexpr int CALL_TIMEOUT_MS_DEFAULT = 3000;
+constexpr int HEARTBEAT_MS_DEFAULT = 2000;
 
 static_assert((int)REGFAST_EMALFORMED == (int)RF_EMALFORMED, "public codes are the internal ones");
 static_assert((int)REGFAST_EVERSION == (int)RF_EVERSION, "must match the internal value");

@@ -29,11 +29,9 @@
 #include "core/value/meta.h"
 #include "gossip/gossip.h"
 
-enum {
-    REGISTRIES_TEXT_MAX = 16 * 1024, /* RF_GOSSIP_SEEDS_MAX names of maximum length */
-    WAIT_STEP_MS = 10,               /* poll interval while waiting for the join */
-    CRASH_GOSSIP_MS = 400,           /* two more rounds, in case the direct packets are lost */
-};
+constexpr int REGISTRIES_TEXT_MAX = 16 * 1024; /* RF_GOSSIP_SEEDS_MAX names of maximum length */
+constexpr int WAIT_STEP_MS = 10;               /* poll interval while waiting for the join */
+constexpr int CRASH_GOSSIP_MS = 400; /* two more rounds, in case the direct packets are lost */
 
 /* ---- state ---- */
 

@@ -62,14 +62,12 @@ static int tags_set(struct regfast_registration *registration,
 }
 
 /* Of the encoded tags, and of what the gossip node may add to them. */
-enum {
-    HEAD_SIZE = 4,
-    CHECK_SIZE = 13,
-    REPLICAS_SIZE = 14,
-    WEIGHT_TAGS_SIZE = 14,
-    NEXT_WEIGHT_SIZE = 18,
-    HOST_SIZE = 49
-};
+constexpr int HEAD_SIZE = 4;
+constexpr int CHECK_SIZE = 13;
+constexpr int REPLICAS_SIZE = 14;
+constexpr int WEIGHT_TAGS_SIZE = 14;
+constexpr int NEXT_WEIGHT_SIZE = 18;
+constexpr int HOST_SIZE = 49;
 
 /* An upper bound on the encoded size of tags. */
 static size_t tags_size(const struct rf_gossip_tag *tags, size_t count)

@@ -12,7 +12,7 @@
 #include "core/value/meta.h"
 #include "gossip/gossip.h"
 
-enum { RF_WEIGHT_TEXT_SIZE = 16 };
+constexpr int RF_WEIGHT_TEXT_SIZE = 16;
 
 struct regfast_registration {
     struct rf_runner *runner;

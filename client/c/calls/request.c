@@ -7,10 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    FIXED_FIELDS_SIZE_MAX = 16, /* of any request: its lengths, counts and numeric options */
-    STACK_FRAME_SIZE = 1024,    /* a larger request is allocated */
-};
+/* of any request: its lengths, counts and numeric options */
+constexpr int FIXED_FIELDS_SIZE_MAX = 16;
+constexpr int STACK_FRAME_SIZE = 1024; /* a larger request is allocated */
 
 static int check_group(const char *group, struct rf_error *err)
 {

@@ -12,9 +12,7 @@
 #include "core/base/cancellation.h"
 #include "core/base/clock.h"
 
-enum {
-    SUBMITTED_SIZE_MAX = 16 * 1024 * 1024, /* of all requests together */
-};
+constexpr int SUBMITTED_SIZE_MAX = 16 * 1024 * 1024; /* of all requests together */
 
 static_assert(SUBMITTED_SIZE_MAX / REGFAST_SUBMITTED_MAX >= 4096, "a usual request always fits");
 

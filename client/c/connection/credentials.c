@@ -21,7 +21,7 @@
 #define TOKEN_FILE_VARIABLE "REGFAST_TOKEN_FILE"
 #define SYSTEM_CAS "system"
 
-enum { POLL_INTERVAL_MS = 2000 };
+constexpr int POLL_INTERVAL_MS = 2000;
 
 /* ---- files ---- */
 

@@ -18,9 +18,7 @@
 #include "core/encoding/address.h"
 #include "core/os/resolver.h"
 
-enum {
-    RF_DIAL_DELAY_MS = 250, /* the Connection Attempt Delay that RFC 8305 recommends */
-};
+constexpr int RF_DIAL_DELAY_MS = 250; /* the Connection Attempt Delay that RFC 8305 recommends */
 
 /* The caller provides the storage; the fields are private. A zeroed struct is idle. */
 struct rf_dial {

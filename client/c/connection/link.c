@@ -14,10 +14,8 @@
 #include "core/base/cancellation.h"
 #include "core/base/clock.h"
 
-enum {
-    EVENTS_MAX = 2,
-    NAME_POLL_MS = 20, /* a lookup signals only the link that has started it */
-};
+constexpr int EVENTS_MAX = 2;
+constexpr int NAME_POLL_MS = 20; /* a lookup signals only the link that has started it */
 
 /* ---- the epoll set ---- */
 

@@ -9,10 +9,9 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
-enum {
-    RECEIVES_MAX = 16,      /* consecutive reads before deadlines are checked */
-    REFUSAL_PAUSE_MS = 100, /* before a call connects to a registry that has just refused */
-};
+constexpr int RECEIVES_MAX = 16; /* consecutive reads before deadlines are checked */
+/* before a call connects to a registry that has just refused */
+constexpr int REFUSAL_PAUSE_MS = 100;
 
 static const uint64_t idle_ns = 1 * RF_MS; /* after this, check for EOF before sending */
 

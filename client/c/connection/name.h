@@ -13,7 +13,7 @@
 
 #include "core/os/resolver.h"
 
-enum { RF_NAME_WAIT_MS = 500 }; /* after this time at the latest, a lookup counts as slow */
+constexpr int RF_NAME_WAIT_MS = 500; /* after this time at the latest, a lookup counts as slow */
 
 /* A zeroed struct has never been resolved. */
 struct rf_name {

@@ -8,9 +8,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
-enum {
-    ATTEMPTS_MAX = 2, /* requests sent; unreachable registries do not count */
-};
+constexpr int ATTEMPTS_MAX = 2; /* requests sent; unreachable registries do not count */
 
 /* After this idle time a firewall or load balancer may have dropped the connection. */
 static const uint64_t idle_timeout_ns = 1000 * RF_MS;

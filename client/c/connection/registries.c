@@ -10,12 +10,10 @@
 #include "core/base/entries.h"
 #include "core/base/text.h"
 
-enum {
-    SERVER_PORT_DEFAULT = 9800, /* the registry's default client port */
-    /* Upper limits. Jitter shortens a delay by up to half, so the means are near 50 ms and 2 s. */
-    BACKOFF_MS_FIRST = RF_REGISTRY_BACKOFF_MS_MIN * 3 / 2,
-    BACKOFF_MS_LAST = RF_REGISTRY_BACKOFF_MS_MAX * 3 / 2,
-};
+constexpr int SERVER_PORT_DEFAULT = 9800; /* the registry's default client port */
+/* Upper limits. Jitter shortens a delay by up to half, so the means are near 50 ms and 2 s. */
+constexpr int BACKOFF_MS_FIRST = RF_REGISTRY_BACKOFF_MS_MIN * 3 / 2;
+constexpr int BACKOFF_MS_LAST = RF_REGISTRY_BACKOFF_MS_MAX * 3 / 2;
 
 /* Its times keep a free entry from being chosen. */
 static const struct rf_registry free_entry = {.failed_ns = UINT64_MAX, .backoff_ns = UINT64_MAX};

@@ -21,14 +21,12 @@
 #include "core/catalog/freshness.h"
 #include "core/encoding/address.h"
 
-enum {
-    RF_REGISTRIES_CONFIGURED_MAX = 16,             /* bounds the duration of one call */
-    RF_REGISTRIES_MAX = 32,                        /* including discovered registries */
-    RF_REGISTRY_TEXT_SIZE = RF_HOST_SIZE_MAX + 16, /* host, brackets, colon, port, NUL */
-    RF_REGISTRY_BACKOFF_MS_MIN = 50,               /* after the first failure, before jitter */
-    RF_REGISTRY_AVOID_MS = 30 * 1000,              /* long enough to learn all members */
-    RF_REGISTRY_BACKOFF_MS_MAX = 2000,
-};
+constexpr int RF_REGISTRIES_CONFIGURED_MAX = 16;             /* bounds the duration of one call */
+constexpr int RF_REGISTRIES_MAX = 32;                        /* including discovered registries */
+constexpr int RF_REGISTRY_TEXT_SIZE = RF_HOST_SIZE_MAX + 16; /* host, brackets, colon, port, NUL */
+constexpr int RF_REGISTRY_BACKOFF_MS_MIN = 50;  /* after the first failure, before jitter */
+constexpr int RF_REGISTRY_AVOID_MS = 30 * 1000; /* long enough to learn all members */
+constexpr int RF_REGISTRY_BACKOFF_MS_MAX = 2000;
 
 struct rf_registry {
     struct rf_host_port host_port;

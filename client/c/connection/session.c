@@ -9,12 +9,10 @@
 #include "core/base/text.h"
 #include "core/security/tokens.h"
 
-enum {
-    IN_CAPACITY_FIRST = 16 * 1024, /* several hundred replies */
-    OUT_CAPACITY_FIRST = 4096,
-    OUT_CAPACITY_KEPT = 256 * 1024, /* a larger buffer is freed once it is empty */
-    EXPECTED_CAPACITY_FIRST = 16,
-};
+constexpr int IN_CAPACITY_FIRST = 16 * 1024; /* several hundred replies */
+constexpr int OUT_CAPACITY_FIRST = 4096;
+constexpr int OUT_CAPACITY_KEPT = 256 * 1024; /* a larger buffer is freed once it is empty */
+constexpr int EXPECTED_CAPACITY_FIRST = 16;
 
 void rf_session_init(struct rf_session *session, uint64_t heartbeat_ns)
 {

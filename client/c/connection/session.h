@@ -24,9 +24,8 @@
 #include "core/wire/member.h"
 #include "core/wire/wire.h"
 
-enum {
-    RF_SESSION_WATCHES_MAX = 255, /* including closed ones: the registry's limit, less REGISTRIES */
-};
+/* including closed ones: the registry's limit, less REGISTRIES */
+constexpr int RF_SESSION_WATCHES_MAX = 255;
 
 struct rf_session_expected {
     void *token; /* NULL: canceled */

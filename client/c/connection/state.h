@@ -39,7 +39,7 @@ struct rf_client_watches {
     bool is_incomplete;  /* a watch could not be started on this connection */
 };
 
-enum { RF_DENIALS_MAX = 8 };
+constexpr int RF_DENIALS_MAX = 8;
 
 /* A group that every registry has refused recently, so that no other is tried (pending.c). */
 struct rf_denial {

@@ -17,7 +17,8 @@
 #include "core/security/tls_files.h"
 #include "core/security/tls_groups.h"
 
-enum { NAME_FLAGS = X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT };
+constexpr int NAME_FLAGS =
+    X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT;
 
 struct rf_tls_client {
     SSL *ssl;

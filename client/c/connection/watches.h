@@ -14,14 +14,12 @@
 #include "client/c/connection/state.h"
 #include "client/c/replica/replica.h"
 
-enum {
-    /* The copy becomes stale after this many heartbeat intervals, which allows for a late reply. */
-    RF_STALE_HEARTBEATS = 2,
-    RF_OVERSIZED_MS_MIN = 1000, /* until a group that was too large is requested again */
-    RF_OVERSIZED_MS_MAX = 30 * 1000,
-    RF_TIDY_FIRST_MS = 20, /* see rf_client_watches_tidy */
-    RF_BUILD_PAUSE_MS = 1, /* see rf_client_watches_build */
-};
+/* The copy becomes stale after this many heartbeat intervals, which allows for a late reply. */
+constexpr int RF_STALE_HEARTBEATS = 2;
+constexpr int RF_OVERSIZED_MS_MIN = 1000; /* until a group that was too large is requested again */
+constexpr int RF_OVERSIZED_MS_MAX = 30 * 1000;
+constexpr int RF_TIDY_FIRST_MS = 20; /* see rf_client_watches_tidy */
+constexpr int RF_BUILD_PAUSE_MS = 1; /* see rf_client_watches_build */
 
 struct regfast_watch {
     struct rf_list_link link;

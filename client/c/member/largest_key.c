@@ -7,12 +7,10 @@
 
 #include "core/base/random.h"
 
-enum {
-    SAMPLES_PER_ROUND = 128,
-    WINDOW_ROUNDS = 30,
-    SAMPLES_MIN = 100, /* in a window */
-    PERCENT_STEP = 10, /* the least share, and the least change, that is published */
-};
+constexpr int SAMPLES_PER_ROUND = 128;
+constexpr int WINDOW_ROUNDS = 30;
+constexpr int SAMPLES_MIN = 100; /* in a window */
+constexpr int PERCENT_STEP = 10; /* the least share, and the least change, that is published */
 
 void rf_largest_key_init(struct rf_largest_key *largest)
 {

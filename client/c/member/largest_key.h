@@ -14,7 +14,7 @@
 #include "client/c/regfast.h"
 #include "core/base/slice.h"
 
-enum { RF_LARGEST_KEY_COUNTERS = 32 };
+constexpr int RF_LARGEST_KEY_COUNTERS = 32;
 
 struct rf_key_counter {
     uint64_t position;

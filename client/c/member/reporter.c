@@ -15,12 +15,10 @@
 #include "core/base/text.h"
 #include "core/base/thread.h"
 
-enum {
-    INTERVAL_MS_DEFAULT = 10000,
-    INTERVAL_MS_MIN = 10,
-    INTERVAL_MS_MAX = 3600000,
-    FIRST_COPY_WAIT_MS = 2000,
-};
+constexpr int INTERVAL_MS_DEFAULT = 10000;
+constexpr int INTERVAL_MS_MIN = 10;
+constexpr int INTERVAL_MS_MAX = 3600000;
+constexpr int FIRST_COPY_WAIT_MS = 2000;
 
 /* What exists only while there is a thread. About 350 KiB. */
 struct rounds {

@@ -14,13 +14,12 @@
 #include "core/value/member.h"
 #include "core/value/meta.h"
 
-enum {
-    DURATION_MS_MAX = 3600 * 1000,
-    JOIN_POLL_MS = 50,
-    READ_INTERVAL_MS = 1000, /* and 1 ms for each member, which bounds the traffic */
-    FAILED_READ_FACTOR = 10, /* a member that is listed as unhealthy reads that much less often */
-    REGISTRIES_TEXT_SIZE = 1024,
-};
+constexpr int DURATION_MS_MAX = 3600 * 1000;
+constexpr int JOIN_POLL_MS = 50;
+constexpr int READ_INTERVAL_MS = 1000; /* and 1 ms for each member, which bounds the traffic */
+/* a member that is listed as unhealthy reads that much less often */
+constexpr int FAILED_READ_FACTOR = 10;
+constexpr int REGISTRIES_TEXT_SIZE = 1024;
 
 struct rf_slow_start {
     pthread_t thread;

@@ -18,11 +18,9 @@
 #include "core/base/clock.h"
 #include "core/ring/inline.h"
 
-enum {
-    BATCH = 64,            /* keys per batch: the prefetch distance of rf_ring_owner_batch */
-    KEY_SIZE_SHORT = 16,   /* up to this size XXH3 takes only a few instructions */
-    KEY_SIZE_MEDIUM = 128, /* up to this size it has no loop */
-};
+constexpr int BATCH = 64; /* keys per batch: the prefetch distance of rf_ring_owner_batch */
+constexpr int KEY_SIZE_SHORT = 16;   /* up to this size XXH3 takes only a few instructions */
+constexpr int KEY_SIZE_MEDIUM = 128; /* up to this size it has no loop */
 
 struct regfast_reader {
     alignas(64) struct rf_replica *replica;

@@ -10,10 +10,8 @@
 #include "client/c/regfast.h"
 #include "client/c/replica/view.h"
 
-enum {
-    RF_MOVES_ARCS_MAX = 1 << 18, /* per direction: 6 MiB */
-    RF_MOVES_PEERS_MAX = 4096,   /* other members, per direction */
-};
+constexpr int RF_MOVES_ARCS_MAX = 1 << 18; /* per direction: 6 MiB */
+constexpr int RF_MOVES_PEERS_MAX = 4096;   /* other members, per direction */
 
 /* The keys that have moved in one direction. All zero: none. */
 struct rf_moved {

@@ -12,10 +12,9 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
-enum {
-    SCANS_WINDOW_MS = 2000, /* a table is built if it pays for itself within this time */
-    MEMBER_OVERHEAD = 256,  /* bytes beside its record: in the table, the catalog and the view */
-};
+constexpr int SCANS_WINDOW_MS = 2000; /* a table is built if it pays for itself within this time */
+/* bytes beside its record: in the table, the catalog and the view */
+constexpr int MEMBER_OVERHEAD = 256;
 
 /* ---- fork ---- */
 

@@ -28,7 +28,7 @@ struct rf_replica;
 
 /* Limits the bytes of the members, and separately those of the ring. Call it before any page. The
  * default admits every ring that a registry admits with its own default. */
-enum { RF_REPLICA_SIZE_MAX_DEFAULT = 256 * 1024 * 1024 };
+constexpr int RF_REPLICA_SIZE_MAX_DEFAULT = 256 * 1024 * 1024;
 void rf_replica_set_size_max(struct rf_replica *replica, uint64_t size_max);
 
 /* All readers must have been freed. NULL is allowed. */

@@ -10,7 +10,7 @@
 #include "core/catalog/weighted.h"
 #include "core/sync/hazard.h"
 
-enum { RF_VIEW_TEXT_SIZE = 32 };
+constexpr int RF_VIEW_TEXT_SIZE = 32;
 
 /* A precomputed result, copied with two fixed-size moves and no branch on lengths. */
 struct rf_view_owner {

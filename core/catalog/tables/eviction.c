@@ -12,24 +12,25 @@
 #include "core/base/grow.h"
 #include "core/catalog/tables/private.h"
 
-enum {
-    /* A new ring is not evicted before its first use, or this time. Otherwise two lookups could
-     * take each other's ring forever. */
-    FIRST_USE_WAIT_MS = 100,
-    /* An eviction may free this fraction of the budget more than it must, so that one sort serves
-     * many small rings. */
-    SPARE_DIVISOR = 64,
-    BREAK_EVEN_RANK = 1 << 16, /* of a v2 table whose recent lookups would just pay for its build */
-    IDLE_RANK = BREAK_EVEN_RANK / 64, /* below it, a v2 table is dropped even if there is room */
-    /* A v2 table replaces only tables that save this many times less, so that groups with a similar
-     * load do not take turns. */
-    REPLACE_FACTOR = 4,
-    SHARES_KEPT_MS = 1000, /* outdated shares still answer the requests that have waited for them */
-    SWEEP_INTERVAL_MS = 1000,
-    /* If a table is needed this soon after its eviction, the budget is too small. */
-    REBUILD_WINDOW_S = 60,
-    OWN_RING = RF_GROUP_WITHOUT_MAX,
-};
+/* A new ring is not evicted before its first use, or this time. Otherwise two lookups could
+ * take each other's ring forever. */
+constexpr int FIRST_USE_WAIT_MS = 100;
+/* An eviction may free this fraction of the budget more than it must, so that one sort serves
+ * many small rings. */
+constexpr int SPARE_DIVISOR = 64;
+/* of a v2 table whose recent lookups would just pay for its build */
+constexpr int BREAK_EVEN_RANK = 1 << 16;
+/* below it, a v2 table is dropped even if there is room */
+constexpr int IDLE_RANK = BREAK_EVEN_RANK / 64;
+/* A v2 table replaces only tables that save this many times less, so that groups with a similar
+ * load do not take turns. */
+constexpr int REPLACE_FACTOR = 4;
+/* outdated shares still answer the requests that have waited for them */
+constexpr int SHARES_KEPT_MS = 1000;
+constexpr int SWEEP_INTERVAL_MS = 1000;
+/* If a table is needed this soon after its eviction, the budget is too small. */
+constexpr int REBUILD_WINDOW_S = 60;
+constexpr int OWN_RING = RF_GROUP_WITHOUT_MAX;
 
 #define REQUIRED_RANK (UINT64_C(1) << 63) /* the lowest of a ring that lookups need */
 

@@ -82,7 +82,7 @@ bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_g
 
 /* ---- steps.c ---- */
 
-enum { RF_STEP_WORK = 32 * 1024 }; /* in points of a build: a few milliseconds */
+constexpr int RF_STEP_WORK = 32 * 1024; /* in points of a build: a few milliseconds */
 
 /*
  * Takes one step of the group's build or patch, and returns whether it has ended. Unless it has

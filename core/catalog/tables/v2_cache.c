@@ -13,7 +13,7 @@
 
 #include "core/catalog/tables/private.h"
 
-enum { PATCH_ROUNDS_MAX = 4 }; /* a job makes a patch that takes the budget of more rounds */
+constexpr int PATCH_ROUNDS_MAX = 4; /* a job makes a patch that takes the budget of more rounds */
 
 enum patch_outcome {
     PATCH_DONE,

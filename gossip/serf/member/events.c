@@ -150,7 +150,7 @@ size_t rf_serf_queries_kept(const struct rf_serf *serf)
 
 uint64_t rf_serf_query_timeout_ns(const struct rf_serf *serf)
 {
-    enum { QUERY_TIMEOUT_MULT = 16 }; /* Serf's QueryTimeoutMult */
+    constexpr int QUERY_TIMEOUT_MULT = 16; /* Serf's QueryTimeoutMult */
     return serf->config.swim.gossip_interval_ns *
            rf_broadcast_transmit_limit(QUERY_TIMEOUT_MULT,
                                        rf_node_table_live_count(rf_swim_nodes(serf->swim)));

@@ -89,7 +89,7 @@ void rf_serf_announce_leave(struct rf_serf *serf)
  * with a later time would ignore our intent. Push/pulls keep the lag to a few ticks. */
 uint64_t rf_serf_proxy_ltime(struct rf_serf *serf)
 {
-    enum { MARGIN = 64 };
+    constexpr int MARGIN = 64;
     uint64_t ltime = serf->member_time + (serf->member_time <= UINT64_MAX - MARGIN ? MARGIN : 0);
     rf_clock_witness(&serf->member_time, ltime);
     return ltime;

@@ -160,7 +160,7 @@ void rf_serf_member_erase(struct rf_serf *serf, struct rf_member_entry *member)
 /* Frees a slot in a full table: evicts the oldest tombstone of a random sample. */
 static bool evict(struct rf_serf *serf)
 {
-    enum { DRAWS = 64 };
+    constexpr int DRAWS = 64;
     struct rf_member_entry *oldest = nullptr;
     for (int i = 0; i < DRAWS; i++) {
         size_t index = rf_random_below(rf_swim_random(serf->swim), serf->members.table.count);

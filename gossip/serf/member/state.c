@@ -10,9 +10,9 @@
 
 /* Deviation from Serf, which sends every member that it remembers. After a day of churn most of
  * them are old, and all peers know their end. So each push/pull carries the next so many. */
-enum { OLD_MEMBERS_MAX = 128 };
+constexpr int OLD_MEMBERS_MAX = 128;
 
-enum { STATE_OVERHEAD_MAX = 512 }; /* besides the lists: keys, clocks and this node's name */
+constexpr int STATE_OVERHEAD_MAX = 512; /* besides the lists: keys, clocks and this node's name */
 
 /* ---- local state ---- */
 

@@ -22,11 +22,9 @@
 #include "core/base/clock.h"
 #include "gossip/serf/private.h"
 
-enum {
-    CONFLICT_NOTICE_S = 10, /* between notices; a conflict recurs with each broadcast */
-    TIMEOUT_MULT = 3,       /* probe timeouts that the rival has to respond */
-    AGE_QUERY_DELAY = 2,    /* probe intervals after the vote, for the smaller address */
-};
+constexpr int CONFLICT_NOTICE_S = 10; /* between notices; a conflict recurs with each broadcast */
+constexpr int TIMEOUT_MULT = 3;       /* probe timeouts that the rival has to respond */
+constexpr int AGE_QUERY_DELAY = 2;    /* probe intervals after the vote, for the smaller address */
 
 static bool is_majority(const struct rf_name_conflict *conflict, uint32_t votes)
 {

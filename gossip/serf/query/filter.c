@@ -12,10 +12,8 @@
 
 #include "gossip/serf/private.h"
 
-enum {
-    REPEATS_MAX = 16,      /* operators * + ? per expression */
-    GROUP_REPEATS_MAX = 2, /* of these, + after a group */
-};
+constexpr int REPEATS_MAX = 16;      /* operators * + ? per expression */
+constexpr int GROUP_REPEATS_MAX = 2; /* of these, + after a group */
 
 static bool is_plain_text(struct rf_slice text)
 {

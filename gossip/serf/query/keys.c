@@ -8,7 +8,7 @@
 #include "gossip/envelope/keyring.h"
 #include "gossip/serf/private.h"
 
-enum { KEY_TEXT_SIZE = RF_BASE64_SIZE(RF_KEY_SIZE_MAX) };
+constexpr int KEY_TEXT_SIZE = RF_BASE64_SIZE(RF_KEY_SIZE_MAX);
 
 bool rf_serf_key_op(struct rf_slice name, enum rf_key_op *ret_op)
 {

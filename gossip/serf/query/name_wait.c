@@ -15,10 +15,9 @@
 #include "core/base/assert.h"
 #include "gossip/serf/private.h"
 
-enum {
-    ANNOUNCE_MAX = 8,    /* registries notified per probe interval */
-    QUIET_INTERVALS = 5, /* probe intervals without a TCP ping, after which all registries agree */
-};
+constexpr int ANNOUNCE_MAX = 8; /* registries notified per probe interval */
+/* probe intervals without a TCP ping, after which all registries agree */
+constexpr int QUIET_INTERVALS = 5;
 
 /* Without a registry, notifies any member: a Serf agent accepts the name once it has purged the old
  * node. */

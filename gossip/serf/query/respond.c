@@ -4,9 +4,8 @@
  */
 #include "gossip/serf/private.h"
 
-enum {
-    RELAYS_MAX = RF_SWIM_GOSSIP_NODES_MAX, /* caps the amplification that a query can request */
-};
+/* caps the amplification that a query can request */
+constexpr int RELAYS_MAX = RF_SWIM_GOSSIP_NODES_MAX;
 
 static bool is_relay(const struct rf_node *node, const void *context)
 {

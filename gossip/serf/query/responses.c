@@ -8,7 +8,8 @@
 #include "core/base/assert.h"
 #include "gossip/serf/private.h"
 
-enum { RESPONDERS_CAPACITY_MIN = 64, QUERY_PENDING = 1 };
+constexpr int RESPONDERS_CAPACITY_MIN = 64;
+constexpr int QUERY_PENDING = 1;
 
 /* Distinguishes a node's ack from its response. */
 #define ACK_MARK UINT64_C(0x5bd1e9955bd1e995)

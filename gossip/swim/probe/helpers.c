@@ -8,7 +8,8 @@
  */
 #include "gossip/swim/private.h"
 
-enum { SILENCE_INTERVALS = 10 }; /* probe intervals within which any live peer sends us a packet */
+/* probe intervals within which any live peer sends us a packet */
+constexpr int SILENCE_INTERVALS = 10;
 
 struct helper_context {
     const struct rf_node *self;

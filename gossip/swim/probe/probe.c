@@ -8,17 +8,21 @@
 
 /* ---- our probes ---- */
 
-enum {
-    PHASE_PART = 10,  /* all nodes start their regular probes in this fraction of an interval */
-    EXTRA_PROBES = 2, /* started for each failed probe */
-    EXTRA_STEPS = 64, /* list entries searched for the target of an extra probe */
-    TCP_PINGS_MAX = RF_SWIM_EXCHANGES_MAX / 2, /* leaves streams for push/pulls and joins */
-    SWEEP_INTERVALS = 10,  /* probe intervals in which all nodes are probed after a mass failure */
-    MASS_FAILURE_MIN = 8,  /* failed extra probes per interval that indicate a mass failure, */
-    MASS_FAILURE_PART = 3, /* if they are at least 1/n of all extra probes */
-    WITHOUT_UDP_MAX = 8, /* push/pulls, and probes of suspects, per interval while UDP is blocked */
-    TCP_RETRY_PART = 50, /* a TCP ping without a free stream is retried after 1/n of an interval */
-};
+/* all nodes start their regular probes in this fraction of an interval */
+constexpr int PHASE_PART = 10;
+constexpr int EXTRA_PROBES = 2; /* started for each failed probe */
+constexpr int EXTRA_STEPS = 64; /* list entries searched for the target of an extra probe */
+/* leaves streams for push/pulls and joins */
+constexpr int TCP_PINGS_MAX = RF_SWIM_EXCHANGES_MAX / 2;
+/* probe intervals in which all nodes are probed after a mass failure */
+constexpr int SWEEP_INTERVALS = 10;
+/* failed extra probes per interval that indicate a mass failure, */
+constexpr int MASS_FAILURE_MIN = 8;
+constexpr int MASS_FAILURE_PART = 3; /* if they are at least 1/n of all extra probes */
+/* push/pulls, and probes of suspects, per interval while UDP is blocked */
+constexpr int WITHOUT_UDP_MAX = 8;
+/* a TCP ping without a free stream is retried after 1/n of an interval */
+constexpr int TCP_RETRY_PART = 50;
 
 /* Sends the ping. The caller has set the probe's deadlines. */
 static void probe_start(struct rf_swim *swim, struct rf_swim_probe *probe, struct rf_node *node)

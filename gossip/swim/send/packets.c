@@ -5,11 +5,9 @@
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
-enum {
-    COMPOUND_HEADER_MAX = 2 + 2 * RF_COMPOUND_PARTS_MAX,
-    PART_OVERHEAD = 2,      /* its length in the compound's table */
-    USER_PART_OVERHEAD = 3, /* plus the type byte of a user message */
-};
+constexpr int COMPOUND_HEADER_MAX = 2 + 2 * RF_COMPOUND_PARTS_MAX;
+constexpr int PART_OVERHEAD = 2;      /* its length in the compound's table */
+constexpr int USER_PART_OVERHEAD = 3; /* plus the type byte of a user message */
 
 /* A packet under construction: consecutive parts, with space for the compound header in front. */
 struct builder {

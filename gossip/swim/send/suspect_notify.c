@@ -12,7 +12,8 @@
  */
 #include "gossip/swim/private.h"
 
-enum { NOTIFICATIONS_MAX = 4 }; /* per interval; a node that suspects everyone is itself at fault */
+/* per interval; a node that suspects everyone is itself at fault */
+constexpr int NOTIFICATIONS_MAX = 4;
 
 void rf_swim_notify_suspects(struct rf_swim *swim)
 {

@@ -19,6 +19,6 @@ struct rf_dns_counters {
         struct rf_request_counters requests;
 };
 
-enum { RF_DNS_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_DNS_COUNTERS) };
+constexpr int RF_DNS_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_DNS_COUNTERS);
 
 extern const struct rf_counter_info rf_dns_counters_info[RF_DNS_COUNTERS_COUNT];

@@ -8,7 +8,7 @@
 #include "core/base/random.h"
 #include "net/api/dns/names.h"
 
-enum { HAPROXY_DIVISOR = 256 };
+constexpr int HAPROXY_DIVISOR = 256;
 
 /* One allocation: this header, the entries and the lists. */
 struct cached {

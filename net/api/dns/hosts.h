@@ -12,7 +12,7 @@
 #include "core/encoding/address.h"
 
 /* Above this, the least recently used groups are evicted. A member takes 60 bytes. */
-enum { RF_DNS_CACHE_SIZE_MAX = 32 << 20 };
+constexpr int RF_DNS_CACHE_SIZE_MAX = 32 << 20;
 
 enum rf_dns_hosts_kind {
     RF_DNS_HOSTS_V4,      /* the first member with each IPv4 address */

@@ -11,7 +11,7 @@
 
 #define BY_IP "by-ip"
 
-enum { LABELS_MAX = 4 /* KEY._GROUP._tcp.regfast */ };
+constexpr int LABELS_MAX = 4; /* KEY._GROUP._tcp.regfast */
 
 static char to_lower(char c)
 {

@@ -6,12 +6,11 @@
 #include "core/encoding/bytes.h"
 #include "net/api/dns/names.h"
 
-enum {
-    SRV_WEIGHT_AT = 2, /* after the priority, which is 0 */
-    SRV_PORT_AT = 4,
-    SRV_TARGET_AT = 6,
-    TARGETS_MAX = 256, /* whose addresses come with SRV records; a client asks for the others */
-};
+constexpr int SRV_WEIGHT_AT = 2; /* after the priority, which is 0 */
+constexpr int SRV_PORT_AT = 4;
+constexpr int SRV_TARGET_AT = 6;
+/* whose addresses come with SRV records; a client asks for the others */
+constexpr int TARGETS_MAX = 256;
 
 static struct rf_dns_record address_record(size_t name_at, const struct rf_address *address,
                                            uint16_t ttl_s)

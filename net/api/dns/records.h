@@ -10,10 +10,8 @@
 #include "net/api/dns/hosts.h"
 #include "net/protocol/dns/message.h"
 
-enum {
-    RF_DNS_TTL_S = 1,
-    RF_DNS_FIXED_TTL_S = 3600, /* for names below by-ip, whose address never changes */
-};
+constexpr int RF_DNS_TTL_S = 1;
+constexpr int RF_DNS_FIXED_TTL_S = 3600; /* for names below by-ip, whose address never changes */
 
 /* A or AAAA, if the query asks for this kind of address. */
 void rf_dns_add_address(struct rf_dns_reply *reply, const struct rf_address *address,

@@ -12,7 +12,7 @@
 #include "net/rpc/wait.h"
 
 /* A stream keeps its request for as long as it lasts, and decodes it whenever it wakes. */
-enum { STREAM_REQUEST_SIZE_MAX = 16 * 1024 };
+constexpr int STREAM_REQUEST_SIZE_MAX = 16 * 1024;
 
 const struct rf_grpc_route rf_grpc_routes[] = {
     {"R", "Match", RF_GRPC_UNARY, RF_METHOD_MATCH, RF_ACCESS_READ, rf_grpc_legacy_match,
@@ -161,7 +161,7 @@ static void answer_next_message(struct rf_rpc *call, const struct rf_service_con
     }
 }
 
-enum { PUBLIC_STREAMS_SIZE_MAX = 256 * 1024 }; /* per connection: about 30 streams */
+constexpr int PUBLIC_STREAMS_SIZE_MAX = 256 * 1024; /* per connection: about 30 streams */
 
 /* Anyone can start the streams that need no token, so they must leave room for the others. */
 static bool has_room_for_stream(const struct rf_rpc *call, const struct rf_service_context *context,

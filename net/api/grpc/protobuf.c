@@ -7,7 +7,9 @@
 
 /* protobuf-c needs up to about 100 bytes per field, and a field can be as short as 2 bytes. The
  * limit allows thousands of fields; millions would stall the worker. */
-enum { DECODED_SIZE_MIN = 512, DECODED_PER_BYTE = 64, DECODED_FIELDS_SIZE_MAX = 512 * 1024 };
+constexpr int DECODED_SIZE_MIN = 512;
+constexpr int DECODED_PER_BYTE = 64;
+constexpr int DECODED_FIELDS_SIZE_MAX = 512 * 1024;
 
 /* Uses grpc-go's status and message prefix for an undecodable message. */
 static void refuse(struct rf_rpc *call, const char *reason)

@@ -38,7 +38,7 @@ void rf_protobuf_write_sized(struct rf_writer *out, const ProtobufCMessage *part
 void rf_protobuf_write_length(struct rf_writer *out, unsigned field, size_t size);
 
 /* Writes the field with the number `field`, 1..15, in RF_PROTOBUF_DOUBLE_SIZE bytes. */
-enum { RF_PROTOBUF_DOUBLE_SIZE = 9 };
+constexpr int RF_PROTOBUF_DOUBLE_SIZE = 9;
 void rf_protobuf_write_double(struct rf_writer *out, unsigned field, double value);
 
 /* Begins the reply for a body that was just attached to it. NULL: does nothing. */

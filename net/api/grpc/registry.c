@@ -16,16 +16,15 @@
 #include "net/service/without.h"
 #include "net/service/work.h"
 
-enum { DIGEST_TEXT_SIZE = 17, OWNER_WORK_SIZE = 32 };
+constexpr int DIGEST_TEXT_SIZE = 17;
+constexpr int OWNER_WORK_SIZE = 32;
 
 /* A page of a watch ends with the member that passes this size. Clients accept 4 MiB by default. */
-enum { WATCH_PAGE_SIZE = 1024 * 1024 };
+constexpr int WATCH_PAGE_SIZE = 1024 * 1024;
 
 /* Field numbers of regfast.proto. */
-enum {
-    MEMBERS_FIELD = 3, /* in MembersResponse and in WatchResponse */
-    SHARE_FIELD = 5,   /* in Member */
-};
+constexpr int MEMBERS_FIELD = 3; /* in MembersResponse and in WatchResponse */
+constexpr int SHARE_FIELD = 5;   /* in Member */
 
 /* Memory for the fields of one member. */
 struct names {

@@ -14,7 +14,7 @@
 #define HEALTH(name) GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__##name
 
 /* Poll interval of Health.Watch. A registry takes a second or more to leave. */
-enum { HEALTH_POLL_MS = 500 };
+constexpr int HEALTH_POLL_MS = 500;
 
 /* Embedded by the build. */
 extern const struct rf_slice rf_r_descriptors, rf_regfast_descriptors, rf_health_descriptors;
@@ -29,7 +29,7 @@ static const struct file {
     {"regfast.proto", &regfast__v1__registry__descriptor, &rf_regfast_descriptors},
 };
 
-enum { FILES_COUNT = sizeof(files) / sizeof(files[0]) };
+constexpr int FILES_COUNT = sizeof(files) / sizeof(files[0]);
 
 /* ---- health ---- */
 

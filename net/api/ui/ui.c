@@ -10,7 +10,7 @@
 #include "net/service/status.h"
 #include "net/service/work.h"
 
-enum { SAMPLES_COUNT = 180 }; /* as many marks as a phone can show around a ring */
+constexpr int SAMPLES_COUNT = 180; /* as many marks as a phone can show around a ring */
 
 /* Made by bundle.py. */
 extern const struct rf_slice rf_ui_file;
@@ -32,7 +32,7 @@ void rf_ui_html(const struct rf_request *request)
 
 bool rf_ui_redirect(const struct rf_request *request)
 {
-    enum { URL_SIZE = sizeof("https:///") + RF_HOST_PORT_TEXT_SIZE };
+    constexpr int URL_SIZE = sizeof("https:///") + RF_HOST_PORT_TEXT_SIZE;
     struct rf_rpc *call = request->call;
     const struct rf_service_context *context = request->context;
     const struct rf_slice host = rf_rpc_header(call, "host");
@@ -56,7 +56,7 @@ bool rf_ui_redirect(const struct rf_request *request)
 
 static void write_traffic(struct rf_writer *out, const struct rf_info_source *info)
 {
-    enum { MERGED = 16 }; /* buckets in one pair: eight pairs for each power of two */
+    constexpr int MERGED = 16; /* buckets in one pair: eight pairs for each power of two */
     uint64_t lookups = 0;
     for (unsigned i = 0; i < info->workers_count; i++) {
         lookups += rf_counter_get(&info->counters[i]->keys_matched);
@@ -103,7 +103,7 @@ static void write_sources(struct rf_writer *out, const struct rf_service_context
 /* The groups that have lost all their members without a planned stop. */
 static void write_lost_groups(struct rf_writer *out, const struct rf_service_context *context)
 {
-    enum { LOST_GROUPS_MAX = 20 };
+    constexpr int LOST_GROUPS_MAX = 20;
     const struct rf_exits *exits = context->catalog->exits;
     rf_write(out, ",\"lost_groups\":[");
     for (size_t i = 0, count = 0; exits != nullptr && i < exits->count && count < LOST_GROUPS_MAX;

@@ -11,11 +11,10 @@
 #include "net/base/scan.h"
 #include "net/service/member_list.h"
 
-enum {
-    ESCAPED_NAME_SIZE = 3 * RF_NAME_SIZE_MAX + 1,
-    HEADER_NAME_SIZE_MAX = 255,
-    TRAEFIK_NAME_SIZE_MAX = 200, /* Traefik reads the reply as YAML, which limits a key's size */
-};
+constexpr int ESCAPED_NAME_SIZE = 3 * RF_NAME_SIZE_MAX + 1;
+constexpr int HEADER_NAME_SIZE_MAX = 255;
+/* Traefik reads the reply as YAML, which limits a key's size */
+constexpr int TRAEFIK_NAME_SIZE_MAX = 200;
 
 /* Percent-encodes all but the unreserved characters of RFC 3986. Returns a pointer to the NUL. */
 static char *escape(const char *name, char *out)

@@ -11,14 +11,12 @@
 #include "core/os/connect.h"
 #include "core/os/resolver.h"
 
-enum {
-    REDIAL_MS_MIN = 100,
-    LOOKUP_POLL_MS = 10,
-    /* The age at which a name is resolved again. */
-    LOOKUP_PASSING_S = 30,
-    LOOKUP_SUSPECT_S = 1,
-    LOOKUP_FAILING_S = 5,
-};
+constexpr int REDIAL_MS_MIN = 100;
+constexpr int LOOKUP_POLL_MS = 10;
+/* The age at which a name is resolved again. */
+constexpr int LOOKUP_PASSING_S = 30;
+constexpr int LOOKUP_SUSPECT_S = 1;
+constexpr int LOOKUP_FAILING_S = 5;
 
 static size_t lookups_count;
 

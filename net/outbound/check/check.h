@@ -21,12 +21,11 @@
 #include "net/outbound/check/health.h"
 #include "net/outbound/http.h"
 
-enum {
-    RF_CHECK_ADDRESSES_MAX = 4, /* "localhost" has two, and a service may listen on only one */
-    RF_CHECK_REASON_SIZE = 64,
-    RF_CHECK_FDS_MAX = 1 + RF_HTTP_FDS_MAX, /* open during an attempt */
-    RF_CHECK_LOOKUPS_MAX = 8, /* of host names at a time in a process: each is a thread */
-};
+/* "localhost" has two, and a service may listen on only one */
+constexpr int RF_CHECK_ADDRESSES_MAX = 4;
+constexpr int RF_CHECK_REASON_SIZE = 64;
+constexpr int RF_CHECK_FDS_MAX = 1 + RF_HTTP_FDS_MAX; /* open during an attempt */
+constexpr int RF_CHECK_LOOKUPS_MAX = 8; /* of host names at a time in a process: each is a thread */
 
 /* Allocated by the caller, and movable. The caller may read and set the first five fields. */
 struct rf_check {

@@ -5,15 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    PREFIX_SIZE = 5,    /* of a frame: a flag for compression, and the size, big-endian */
-    TAG_SERVICE = 0x0a, /* field 1, length-delimited */
-    TAG_STATUS = 0x08,  /* field 1, varint */
-    SERVING = 1,
-    NOT_SERVING = 2,
-    CODE_NOT_FOUND = 5,
-    CODE_UNIMPLEMENTED = 12,
-};
+constexpr int PREFIX_SIZE = 5;    /* of a frame: a flag for compression, and the size, big-endian */
+constexpr int TAG_SERVICE = 0x0a; /* field 1, length-delimited */
+constexpr int TAG_STATUS = 0x08;  /* field 1, varint */
+constexpr int SERVING = 1;
+constexpr int NOT_SERVING = 2;
+constexpr int CODE_NOT_FOUND = 5;
+constexpr int CODE_UNIMPLEMENTED = 12;
 
 size_t rf_grpc_health_encode(const char *service, uint8_t out[RF_GRPC_HEALTH_REQUEST_SIZE_MAX])
 {

@@ -11,10 +11,8 @@
 
 #define RF_GRPC_HEALTH_PATH "/grpc.health.v1.Health/Check"
 
-enum {
-    RF_GRPC_HEALTH_REQUEST_SIZE_MAX = 8 + RF_CHECK_PATH_SIZE_MAX,
-    RF_GRPC_HEALTH_TEXT_SIZE = 64,
-};
+constexpr int RF_GRPC_HEALTH_REQUEST_SIZE_MAX = 8 + RF_CHECK_PATH_SIZE_MAX;
+constexpr int RF_GRPC_HEALTH_TEXT_SIZE = 64;
 
 /* A response as far as it has arrived. Starts zeroed. */
 struct rf_grpc_health {

@@ -8,13 +8,11 @@
 #include "net/protocol/protocol.h"
 #include "net/service/authorize.h"
 
-enum {
-    /* Output space that always holds the next reply. */
-    RF_BINARY_OUTPUT_MAX = RF_WIRE_REPLY_SIZE_MAX,
-    /* Input that always holds a complete request. */
-    RF_BINARY_NEED_MAX = RF_WIRE_REQUEST_SIZE_MAX,
-    RF_BINARY_OPERATIONS_COUNT = RF_WIRE_OWNERS_ACROSS_ZONES + 1,
-};
+/* Output space that always holds the next reply. */
+constexpr int RF_BINARY_OUTPUT_MAX = RF_WIRE_REPLY_SIZE_MAX;
+/* Input that always holds a complete request. */
+constexpr int RF_BINARY_NEED_MAX = RF_WIRE_REQUEST_SIZE_MAX;
+constexpr int RF_BINARY_OPERATIONS_COUNT = RF_WIRE_OWNERS_ACROSS_ZONES + 1;
 
 /* What the table of operations declares. `op` is below RF_BINARY_OPERATIONS_COUNT. */
 enum rf_access rf_binary_access(enum rf_wire_op op);

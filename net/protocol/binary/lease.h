@@ -26,7 +26,7 @@ struct rf_binary_state {
 struct rf_binary_state *rf_binary_state_of(struct rf_peer *peer,
                                            const struct rf_service_context *context);
 
-enum { RF_BINARY_LEASES_MAX = 256 }; /* pending writes of a connection */
+constexpr int RF_BINARY_LEASES_MAX = 256; /* pending writes of a connection */
 
 /* Starts a write. If it ends at once, it writes the reply to `out` and returns its size; otherwise
  * 0. */

@@ -8,7 +8,8 @@
 #include "net/service/batch.h"
 #include "net/service/pipeline.h"
 
-enum { KEYS_AT_ONCE = 64 }; /* keys per step of MATCH_MANY; their hashes and slots fit in a page */
+/* keys per step of MATCH_MANY; their hashes and slots fit in a page */
+constexpr int KEYS_AT_ONCE = 64;
 
 /* Compares two names of equal size, faster than a call to memcmp. Both lie within frames, so the 8
  * bytes that end a short name can be loaded safely. */

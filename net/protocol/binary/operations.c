@@ -5,7 +5,7 @@
 #include "net/protocol/binary/watch.h"
 #include "net/service/work.h"
 
-enum { WATCH_WORK_SIZE = 128 }; /* of starting one */
+constexpr int WATCH_WORK_SIZE = 128; /* of starting one */
 
 /* ---- paginated lists ---- */
 

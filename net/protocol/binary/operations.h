@@ -15,14 +15,12 @@
 #include "net/service/lookup.h"
 #include "net/service/work.h"
 
-enum {
-    /* The largest error frame. */
-    ERROR_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_WIRE_ERROR_TEXT_SIZE_MAX,
-    /* The work of one turn: two pages of a list, or up to 30 000 binary lookups, which cost far
-     * less than those over HTTP. */
-    TURN_SIZE = 64 * 1024,
-    REQUEST_WORK_SIZE = 32, /* the fixed work of any request but a successful MATCH */
-};
+/* The largest error frame. */
+constexpr int ERROR_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_WIRE_ERROR_TEXT_SIZE_MAX;
+/* The work of one turn: two pages of a list, or up to 30 000 binary lookups, which cost far
+ * less than those over HTTP. */
+constexpr int TURN_SIZE = 64 * 1024;
+constexpr int REQUEST_WORK_SIZE = 32; /* the fixed work of any request but a successful MATCH */
 
 /* The state of one call of rf_protocol.feed, which answers the requests in `in`. */
 struct run {

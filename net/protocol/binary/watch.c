@@ -11,7 +11,7 @@
 #include "net/protocol/binary/watch_page.h"
 #include "net/service/authorize.h"
 
-enum { REGISTRIES_TEXT_SIZE = 8192 }; /* at least 31 addresses */
+constexpr int REGISTRIES_TEXT_SIZE = 8192; /* at least 31 addresses */
 
 struct binary_watch {
     struct rf_watch watch; /* first */

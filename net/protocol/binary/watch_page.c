@@ -6,7 +6,7 @@
 #include "core/base/assert.h"
 
 /* All tombstones fit in the first page. */
-enum { TOMBSTONES_SIZE_MAX = RF_TOMBSTONES_MAX * (2 + RF_NAME_SIZE_MAX) };
+constexpr int TOMBSTONES_SIZE_MAX = RF_TOMBSTONES_MAX * (2 + RF_NAME_SIZE_MAX);
 static_assert(RF_WIRE_HEADER_SIZE + 28 + RF_PLACEMENT_SPEC_TEXT_SIZE + TOMBSTONES_SIZE_MAX + 1 +
                       RF_WIRE_MEMBER_SIZE_MAX <=
                   RF_WIRE_PAGE_SIZE_MAX,

@@ -6,27 +6,27 @@
 #include "core/base/assert.h"
 #include "core/encoding/bytes.h"
 
-enum {
-    FLAGS_AT = 2,
-    QUESTIONS_AT = 4,
-    COUNTS_AT = 6, /* of the three sections */
+constexpr int FLAGS_AT = 2;
+constexpr int QUESTIONS_AT = 4;
+constexpr int COUNTS_AT = 6; /* of the three sections */
 
-    FLAG_REPLY = 0x8000,
-    FLAGS_OPCODE = 0x7800,
-    FLAG_AUTHORITATIVE = 0x0400,
-    FLAG_TRUNCATED = 0x0200,
-    FLAGS_COPIED = FLAGS_OPCODE | 0x0110, /* with "recursion desired" and "checking disabled" */
+constexpr int FLAG_REPLY = 0x8000;
+constexpr int FLAGS_OPCODE = 0x7800;
+constexpr int FLAG_AUTHORITATIVE = 0x0400;
+constexpr int FLAG_TRUNCATED = 0x0200;
+/* with "recursion desired" and "checking disabled" */
+constexpr int FLAGS_COPIED = FLAGS_OPCODE | 0x0110;
 
-    POINTER = 0xc0,
-    QUESTION_FIELDS_SIZE = 4, /* after the name: type, class */
-    RECORD_FIELDS_SIZE = 10,  /* after the name: type, class, time to live, size of the data */
-    DATAGRAM_SIZE_PLAIN = 512,
+constexpr int POINTER = 0xc0;
+constexpr int QUESTION_FIELDS_SIZE = 4; /* after the name: type, class */
+/* after the name: type, class, time to live, size of the data */
+constexpr int RECORD_FIELDS_SIZE = 10;
+constexpr int DATAGRAM_SIZE_PLAIN = 512;
 
-    EDNS_SIZE = 1 + RECORD_FIELDS_SIZE,
-    EDNS_DNSSEC = 0x8000,
-    EXTENDED_ERROR = 15,
-    EXTENDED_ERROR_SIZE = 6, /* before its text: option, size, code */
-};
+constexpr int EDNS_SIZE = 1 + RECORD_FIELDS_SIZE;
+constexpr int EDNS_DNSSEC = 0x8000;
+constexpr int EXTENDED_ERROR = 15;
+constexpr int EXTENDED_ERROR_SIZE = 6; /* before its text: option, size, code */
 
 static size_t count_at(enum rf_dns_section section)
 {

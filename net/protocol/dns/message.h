@@ -8,17 +8,16 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum {
-    RF_DNS_HEADER_SIZE = 12,
-    RF_DNS_LABEL_SIZE_MAX = 63,
-    RF_DNS_NAME_SIZE_MAX = 255,
-    RF_DNS_POINTER_MAX = 0x3fff,  /* a record can refer to a name up to this offset */
-    RF_DNS_QUERY_SIZE_MAX = 1232, /* the longest name with cookie and padding needs less than 500 */
-    RF_DNS_REPLY_SIZE_MAX = 65535,
-    /* Avoids IP fragmentation, and limits amplification. Used only if the client advertises it. */
-    RF_DNS_DATAGRAM_SIZE_MAX = 1232,
-    RF_DNS_CLASS_IN = 1,
-};
+constexpr int RF_DNS_HEADER_SIZE = 12;
+constexpr int RF_DNS_LABEL_SIZE_MAX = 63;
+constexpr int RF_DNS_NAME_SIZE_MAX = 255;
+constexpr int RF_DNS_POINTER_MAX = 0x3fff; /* a record can refer to a name up to this offset */
+/* the longest name with cookie and padding needs less than 500 */
+constexpr int RF_DNS_QUERY_SIZE_MAX = 1232;
+constexpr int RF_DNS_REPLY_SIZE_MAX = 65535;
+/* Avoids IP fragmentation, and limits amplification. Used only if the client advertises it. */
+constexpr int RF_DNS_DATAGRAM_SIZE_MAX = 1232;
+constexpr int RF_DNS_CLASS_IN = 1;
 
 enum rf_dns_type {
     RF_DNS_A = 1,

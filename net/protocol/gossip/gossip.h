@@ -13,10 +13,8 @@
 
 #include "net/protocol/protocol.h"
 
-enum {
-    RF_GOSSIP_FIRST_SIZE_MAX = 7, /* always enough to decide */
-    RF_GOSSIP_REFUSAL_SIZE_MAX = 256,
-};
+constexpr int RF_GOSSIP_FIRST_SIZE_MAX = 7; /* always enough to decide */
+constexpr int RF_GOSSIP_REFUSAL_SIZE_MAX = 256;
 
 enum rf_gossip_first {
     RF_GOSSIP_FIRST_MORE,      /* a valid prefix; more bytes are needed */

@@ -9,12 +9,10 @@
 #include "net/base/scan.h"
 #include "net/rpc/access.h"
 
-enum {
-    /* Output space that is enough for any step: the reply's head and part of its body. */
-    STEP_SPACE = RF_RPC_FIELDS_SIZE_MAX + 256,
-    CHUNK_FRAME_SIZE = 32, /* the framing of a chunk, plus the last chunk */
-    WORK_PER_BYTE = 2,     /* parsing a byte costs more than writing one */
-};
+/* Output space that is enough for any step: the reply's head and part of its body. */
+constexpr int STEP_SPACE = RF_RPC_FIELDS_SIZE_MAX + 256;
+constexpr int CHUNK_FRAME_SIZE = 32; /* the framing of a chunk, plus the last chunk */
+constexpr int WORK_PER_BYTE = 2;     /* parsing a byte costs more than writing one */
 
 /* The state of a connection, from the first byte of a request to the last of its reply. */
 struct exchange {

@@ -6,7 +6,7 @@
 
 enum step { REQUEST_LINE, HEADER, DATA, CHUNK_SIZE, CHUNK_END, TRAILER };
 
-enum { SHOWN_NAME_SIZE_MAX = 20 }; /* less than half of a token */
+constexpr int SHOWN_NAME_SIZE_MAX = 20; /* less than half of a token */
 
 /* Removes a token from the beginning of `text`. False: there is none. */
 static bool skip_token(struct rf_slice *text)

@@ -10,9 +10,9 @@
 
 #include "net/rpc/call.h"
 
-enum { RF_TLS_HANDSHAKE = 0x16 }; /* the first byte of a TLS ClientHello */
+constexpr int RF_TLS_HANDSHAKE = 0x16; /* the first byte of a TLS ClientHello */
 
-enum { RF_HTTP_STEP_SIZE = 1024 }; /* bytes parsed between checks for the end of the turn */
+constexpr int RF_HTTP_STEP_SIZE = 1024; /* bytes parsed between checks for the end of the turn */
 
 /* Zeroed: nothing has been parsed. */
 struct rf_http_parser {

@@ -3,14 +3,12 @@
 
 #include "net/base/scan.h"
 
-enum {
-    METHOD = 1,
-    SCHEME = 2,
-    PATH = 4,
-    AUTHORITY = 8,
-    REGULAR = 16,
-    REQUIRED = METHOD | SCHEME | PATH
-};
+constexpr int METHOD = 1;
+constexpr int SCHEME = 2;
+constexpr int PATH = 4;
+constexpr int AUTHORITY = 8;
+constexpr int REGULAR = 16;
+constexpr int REQUIRED = METHOD | SCHEME | PATH;
 
 /* These two return whether the field is allowed. */
 static bool take_pseudo(struct rf_http2_block *block, struct rf_rpc *call, struct rf_slice name,

@@ -9,13 +9,12 @@
 #include "net/rpc/wait.h"
 #include "net/service/lookup.h"
 
-enum {
-    REQUESTS_SIZE_MAX = 2 * RF_GRPC_MESSAGE_SIZE_MAX, /* buffered per connection */
-    STREAMS_CRITICAL_MAX = 8, /* open per connection while the pool is critical */
-    JOIN_WAIT_MS = 2000,      /* from the start; clients of the Go registry time out after 5 s */
-    JOIN_POLL_MS = 20,
-    WORK_PER_STREAM = 8, /* that a pass visits */
-};
+constexpr int REQUESTS_SIZE_MAX = 2 * RF_GRPC_MESSAGE_SIZE_MAX; /* buffered per connection */
+constexpr int STREAMS_CRITICAL_MAX = 8; /* open per connection while the pool is critical */
+/* from the start; clients of the Go registry time out after 5 s */
+constexpr int JOIN_WAIT_MS = 2000;
+constexpr int JOIN_POLL_MS = 20;
+constexpr int WORK_PER_STREAM = 8; /* that a pass visits */
 
 /* One pass over the streams that stay open. */
 struct pass {

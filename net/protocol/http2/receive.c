@@ -6,16 +6,15 @@
 #include "net/api/api.h"
 #include "net/protocol/http2/block.h"
 
-enum {
-    FIELD_OVERHEAD = 32, /* RFC 9113, 6.5.2 */
-    /* Decoded size. Above RF_RPC_HEAD_SIZE_MAX the call fails; above this, the connection. */
-    BLOCK_SIZE_MAX = 4 * RF_RPC_HEAD_SIZE_MAX,
-    /* Costs charged to the turn. A full receive buffer of any frames except large DATA ends it. */
-    WORK_PER_FRAME = 32,
-    WORK_PER_BYTE = 2,
-    WORK_PER_SETTINGS = RF_HTTP2_STREAMS_MAX, /* it may change the window of each stream */
-    HEADER_BYTES_PER_WORK = 16, /* of decoded bytes; one input byte can expand to 4 KiB */
-};
+constexpr int FIELD_OVERHEAD = 32; /* RFC 9113, 6.5.2 */
+/* Decoded size. Above RF_RPC_HEAD_SIZE_MAX the call fails; above this, the connection. */
+constexpr int BLOCK_SIZE_MAX = 4 * RF_RPC_HEAD_SIZE_MAX;
+/* Costs charged to the turn. A full receive buffer of any frames except large DATA ends it. */
+constexpr int WORK_PER_FRAME = 32;
+constexpr int WORK_PER_BYTE = 2;
+/* it may change the window of each stream */
+constexpr int WORK_PER_SETTINGS = RF_HTTP2_STREAMS_MAX;
+constexpr int HEADER_BYTES_PER_WORK = 16; /* of decoded bytes; one input byte can expand to 4 KiB */
 
 static int on_begin_headers(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *user)
 {

@@ -7,7 +7,7 @@
 #include "net/protocol/http2/session.h"
 
 /* Limit on a connection's unsent replies. Above it, its other calls wait. */
-enum { RF_HTTP2_UNSENT_SIZE_MAX = 1024 * 1024 };
+constexpr int RF_HTTP2_UNSENT_SIZE_MAX = 1024 * 1024;
 
 void rf_http2_set_send_callbacks(nghttp2_session_callbacks *callbacks);
 

@@ -5,16 +5,15 @@
 #include "core/base/clock.h"
 #include "core/encoding/bytes.h"
 
-enum {
-    /* Our windows never block a client: each frame is consumed at once, and bodies have limits. */
-    WINDOW_SIZE = 1 << 30,
-    DEFLATE_TABLE_SIZE = 512, /* enough for the headers that replies repeat */
-    /* libnghttp2 counts frames that it ignores, in some versions also DATA in flight to a stream
-     * that we have reset. Allow one maximum-size message per stream. */
-    GLITCHES_BURST = RF_HTTP2_STREAMS_MAX * (RF_GRPC_MESSAGE_SIZE_MAX / RF_HTTP2_PAYLOAD_SIZE_MAX),
-    GLITCHES_PER_S = 10000,
-    WORK_PER_RESET = RF_HTTP2_TURN_SIZE / 16, /* resets shorten the turn */
-};
+/* Our windows never block a client: each frame is consumed at once, and bodies have limits. */
+constexpr int WINDOW_SIZE = 1 << 30;
+constexpr int DEFLATE_TABLE_SIZE = 512; /* enough for the headers that replies repeat */
+/* libnghttp2 counts frames that it ignores, in some versions also DATA in flight to a stream
+ * that we have reset. Allow one maximum-size message per stream. */
+constexpr int GLITCHES_BURST =
+    RF_HTTP2_STREAMS_MAX * (RF_GRPC_MESSAGE_SIZE_MAX / RF_HTTP2_PAYLOAD_SIZE_MAX);
+constexpr int GLITCHES_PER_S = 10000;
+constexpr int WORK_PER_RESET = RF_HTTP2_TURN_SIZE / 16; /* resets shorten the turn */
 
 static_assert(sizeof(struct rf_http2_stream) <= RF_RPC_WATCH_SIZE / 2,
               "a watch counts its stream, and as much again for its other parts");

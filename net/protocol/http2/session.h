@@ -14,23 +14,21 @@
 #include "core/base/list.h"
 #include "net/rpc/call.h"
 
-enum {
-    /* A connection at its watch limit can still make as many other calls. */
-    RF_HTTP2_STREAMS_MAX = 2 * RF_WATCHES_CONNECTION_MAX,
-    /* The rate limit on stream resets. Each missed deadline is a reset, and a busy channel misses
-     * thousands in one bad second. */
-    RF_HTTP2_RESETS_BURST = 10000,
-    RF_HTTP2_RESETS_PER_S = 1000,
+/* A connection at its watch limit can still make as many other calls. */
+constexpr int RF_HTTP2_STREAMS_MAX = 2 * RF_WATCHES_CONNECTION_MAX;
+/* The rate limit on stream resets. Each missed deadline is a reset, and a busy channel misses
+ * thousands in one bad second. */
+constexpr int RF_HTTP2_RESETS_BURST = 10000;
+constexpr int RF_HTTP2_RESETS_PER_S = 1000;
 
-    RF_HTTP2_HEAD_SIZE = 9,            /* a frame's header */
-    RF_HTTP2_PAYLOAD_SIZE_MAX = 16384, /* the default of SETTINGS_MAX_FRAME_SIZE */
-    /* Output space that holds any frame except DATA, which is split to fit. HPACK adds a few
-     * bytes to each field, and uses Huffman coding only where that is shorter. */
-    RF_HTTP2_STEP_SPACE = RF_RPC_FIELDS_SIZE_MAX + 512,
-    /* The work of each half of a turn, about 60 lookups. One connection carries the calls of many
-     * threads. */
-    RF_HTTP2_TURN_SIZE = 2 * RF_RPC_TURN_SIZE,
-};
+constexpr int RF_HTTP2_HEAD_SIZE = 9;            /* a frame's header */
+constexpr int RF_HTTP2_PAYLOAD_SIZE_MAX = 16384; /* the default of SETTINGS_MAX_FRAME_SIZE */
+/* Output space that holds any frame except DATA, which is split to fit. HPACK adds a few
+ * bytes to each field, and uses Huffman coding only where that is shorter. */
+constexpr int RF_HTTP2_STEP_SPACE = RF_RPC_FIELDS_SIZE_MAX + 512;
+/* The work of each half of a turn, about 60 lookups. One connection carries the calls of many
+ * threads. */
+constexpr int RF_HTTP2_TURN_SIZE = 2 * RF_RPC_TURN_SIZE;
 
 struct rf_http2_stream {
     struct rf_rpc call;

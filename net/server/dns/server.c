@@ -12,8 +12,9 @@
 #include "net/server/dns/tcp.h"
 #include "net/server/dns/udp.h"
 
-enum { ACCEPT_PAUSE_MS = 100 }; /* a listener stays readable after a failed accept */
-enum { SLEEP_MS_MAX = 1000, FIRST_QUERY_AT_STOP_MS = 250 };
+constexpr int ACCEPT_PAUSE_MS = 100; /* a listener stays readable after a failed accept */
+constexpr int SLEEP_MS_MAX = 1000;
+constexpr int FIRST_QUERY_AT_STOP_MS = 250;
 enum { STOP, DATAGRAMS, CONNECTIONS, LISTENER, POLLED_COUNT };
 
 struct rf_dns_server {

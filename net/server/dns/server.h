@@ -10,10 +10,9 @@
 #include "net/server/dns/sockets.h"
 #include "net/server/security.h"
 
-enum {
-    RF_DNS_CONNECTIONS_MAX = 512, /* 33 MiB if each has the largest reply */
-    RF_DNS_FDS = 5, /* beside the connections: two sockets, epoll, the stop signal, one accept */
-};
+constexpr int RF_DNS_CONNECTIONS_MAX = 512; /* 33 MiB if each has the largest reply */
+/* beside the connections: two sockets, epoll, the stop signal, one accept */
+constexpr int RF_DNS_FDS = 5;
 
 /* All fields are borrowed, and outlive the server. */
 struct rf_dns_server_config {

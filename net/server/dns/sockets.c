@@ -9,12 +9,10 @@
 
 #include "net/transport/tcp.h"
 
-enum {
-    /* A port that is free for TCP may be taken for UDP. Or systemd is about to close it. */
-    PORT_TRIES = RF_LISTENER_IN_USE_MS / RF_LISTENER_RETRY_MS,
-    /* For bursts and restarts: some 2500 queries, if net.core.rmem_max allows it. */
-    RECEIVE_BUFFER_SIZE = 1024 * 1024,
-};
+/* A port that is free for TCP may be taken for UDP. Or systemd is about to close it. */
+constexpr int PORT_TRIES = RF_LISTENER_IN_USE_MS / RF_LISTENER_RETRY_MS;
+/* For bursts and restarts: some 2500 queries, if net.core.rmem_max allows it. */
+constexpr int RECEIVE_BUFFER_SIZE = 1024 * 1024;
 
 static int open_both(const struct rf_address *address, struct rf_dns_sockets *ret_sockets)
 {

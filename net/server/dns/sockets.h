@@ -7,7 +7,7 @@
 #include "core/base/error.h"
 #include "core/encoding/address.h"
 
-enum { RF_DNS_PORT_DEFAULT = 8600 };
+constexpr int RF_DNS_PORT_DEFAULT = 8600;
 
 struct rf_dns_sockets {
     int udp; /* bound */

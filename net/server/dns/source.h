@@ -10,7 +10,7 @@
 #include "net/server/security.h"
 
 /* A query waits this long for a ring, well within the 5 s after which resolvers give up. */
-enum { RF_DNS_RING_WAIT_MS = 2000 };
+constexpr int RF_DNS_RING_WAIT_MS = 2000;
 
 struct rf_dns_source {
     struct rf_reader reader;

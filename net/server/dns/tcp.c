@@ -10,10 +10,8 @@
 #include "core/base/clock.h"
 #include "core/encoding/bytes.h"
 
-enum {
-    PREFIX_SIZE = 2,           /* each message has a length prefix */
-    TURN_CONNECTIONS_MAX = 16, /* then UDP has its turn */
-};
+constexpr int PREFIX_SIZE = 2;           /* each message has a length prefix */
+constexpr int TURN_CONNECTIONS_MAX = 16; /* then UDP has its turn */
 
 struct connection {
     struct rf_list_link link;

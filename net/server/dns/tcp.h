@@ -9,7 +9,7 @@
 #include "net/server/dns/source.h"
 
 /* A connection without a complete query for this long is closed. */
-enum { RF_DNS_IDLE_MS = 30 * 1000 };
+constexpr int RF_DNS_IDLE_MS = 30 * 1000;
 
 /* The caller sets the first three fields, and zeroes the others. */
 struct rf_dns_tcp {

@@ -9,10 +9,9 @@
 
 #include "net/server/dns/source.h"
 
-enum {
-    RF_DNS_BATCH_MAX = 64,     /* queries per system call; then TCP has its turn */
-    RF_DNS_WAITING_MAX = 1024, /* queries that wait for rings; further ones get SERVFAIL */
-};
+constexpr int RF_DNS_BATCH_MAX = 64; /* queries per system call; then TCP has its turn */
+/* queries that wait for rings; further ones get SERVFAIL */
+constexpr int RF_DNS_WAITING_MAX = 1024;
 
 /* A query with all that its reply needs. It has no pointers, so it can be copied. */
 struct rf_dns_datagram {

@@ -7,7 +7,7 @@
 #include "core/base/text.h"
 #include "net/service/lookup.h"
 
-enum { PREFETCH_DISTANCE = 16 }; /* in members */
+constexpr int PREFETCH_DISTANCE = 16; /* in members */
 
 /* Where a body has the bytes of one member. */
 struct rf_body_piece {

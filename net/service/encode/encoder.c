@@ -13,13 +13,11 @@
 #include "core/base/random.h"
 #include "core/base/thread.h"
 
-enum {
-    /* Unmapping this much takes about 100 us, so a worker leaves it to the thread. */
-    LARGE_SIZE = 1024 * 1024,
-    /* A body of this size is allowed beyond the limit, so that watches get their small deltas. */
-    TINY_SIZE = RF_WRITER_CRITICAL_SIZE_MAX,
-    RESERVE_SIZE = 8 * 1024 * 1024, /* beyond the limit, for essential formats */
-};
+/* Unmapping this much takes about 100 us, so a worker leaves it to the thread. */
+constexpr int LARGE_SIZE = 1024 * 1024;
+/* A body of this size is allowed beyond the limit, so that watches get their small deltas. */
+constexpr int TINY_SIZE = RF_WRITER_CRITICAL_SIZE_MAX;
+constexpr int RESERVE_SIZE = 8 * 1024 * 1024; /* beyond the limit, for essential formats */
 
 /* A list of all groups can take seconds, so such lists have a queue and a thread of their own. */
 enum { LANE_GROUP, LANE_CATALOG, LANES_COUNT };

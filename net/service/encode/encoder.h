@@ -12,15 +12,13 @@
 #include "net/service/context.h"
 #include "net/service/encode/body.h"
 
-enum {
-    /* Beyond this, the least recently used bodies leave the cache. The newest always stays. */
-    RF_BODY_CACHE_SIZE_MAX = 64 * 1024 * 1024,
-    RF_BODY_IDLE_MS = 30 * 1000, /* an unused body leaves the cache after this time */
-    /* A worker encodes a body itself if it has about this many bytes at most, which takes less than
-     * 100 us, and if it describes a delta or at most this many members. */
-    RF_BODY_SMALL_SIZE_MAX = 16 * 1024,
-    RF_BODY_SMALL_MEMBERS_MAX = 256,
-};
+/* Beyond this, the least recently used bodies leave the cache. The newest always stays. */
+constexpr int RF_BODY_CACHE_SIZE_MAX = 64 * 1024 * 1024;
+constexpr int RF_BODY_IDLE_MS = 30 * 1000; /* an unused body leaves the cache after this time */
+/* A worker encodes a body itself if it has about this many bytes at most, which takes less than
+ * 100 us, and if it describes a delta or at most this many members. */
+constexpr int RF_BODY_SMALL_SIZE_MAX = 16 * 1024;
+constexpr int RF_BODY_SMALL_MEMBERS_MAX = 256;
 
 /*
  * Starts the threads. All bodies together, cached or still being sent, take at most `size_max`

@@ -3,11 +3,9 @@
 
 #include "core/base/clock.h"
 
-enum {
-    NEARLY_FULL_SIZE = RF_BALANCERS_SIZE_MAX / 8 * 7,
-    LOOKUPS_PER_ADMISSION = 256, /* a new balancer costs as much as 20 to 50 lookups */
-    SEARCH_WORK_PER_MEMBER = 96, /* four times the cost of indexing a member */
-};
+constexpr int NEARLY_FULL_SIZE = RF_BALANCERS_SIZE_MAX / 8 * 7;
+constexpr int LOOKUPS_PER_ADMISSION = 256; /* a new balancer costs as much as 20 to 50 lookups */
+constexpr int SEARCH_WORK_PER_MEMBER = 96; /* four times the cost of indexing a member */
 
 struct entry {
     struct rf_map_key key;

@@ -9,10 +9,10 @@
 
 /* Enough to spread among 40 000 members. Beyond it, the least recently used group is dropped, and
  * has to find its hot keys again. */
-enum { RF_BALANCERS_SIZE_MAX = 32 * 1024 * 1024 };
+constexpr int RF_BALANCERS_SIZE_MAX = 32 * 1024 * 1024;
 
 /* A group that is unused for this long is dropped too, so that removed groups do not accumulate. */
-enum { RF_BALANCERS_IDLE_S = 600 };
+constexpr int RF_BALANCERS_IDLE_S = 600;
 
 /* Zeroed: empty. */
 struct rf_balancers {

@@ -13,13 +13,11 @@
 #include "core/base/map.h"
 #include "core/base/text.h"
 
-enum {
-    COUNTERS_COUNT = 16384,
-    WAYS = 8,
-    MEAN_AGE_S = 20,        /* of the lookups in a count */
-    SAMPLES_PER_RATE = 512, /* ten million lookups per second give 7000 samples */
-    SAMPLES_MIN = 3,        /* fewer do not show that a key is frequent */
-};
+constexpr int COUNTERS_COUNT = 16384;
+constexpr int WAYS = 8;
+constexpr int MEAN_AGE_S = 20;        /* of the lookups in a count */
+constexpr int SAMPLES_PER_RATE = 512; /* ten million lookups per second give 7000 samples */
+constexpr int SAMPLES_MIN = 3;        /* fewer do not show that a key is frequent */
 
 struct counter {
     uint64_t group; /* see hash_group */

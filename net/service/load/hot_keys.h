@@ -12,10 +12,8 @@
 #include "core/base/random.h"
 #include "core/catalog/catalog.h"
 
-enum {
-    RF_HOT_KEYS_MAX = 20,   /* in a list */
-    RF_HOT_TEXT_SIZE = 128, /* the start of a key, and a NUL */
-};
+constexpr int RF_HOT_KEYS_MAX = 20;   /* in a list */
+constexpr int RF_HOT_TEXT_SIZE = 128; /* the start of a key, and a NUL */
 
 struct rf_hot_keys;
 

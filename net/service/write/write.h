@@ -18,11 +18,9 @@
 #include "net/service/context.h"
 #include "net/service/write/write_queue.h"
 
-enum {
-    /* A lease write fails after this time, which only an overloaded registry reaches. */
-    RF_WRITE_TIMEOUT_MS = 10 * 1000,
-    RF_HELD_LEASES_MAX = 256, /* a connection with so many cannot start to hold another */
-};
+/* A lease write fails after this time, which only an overloaded registry reaches. */
+constexpr int RF_WRITE_TIMEOUT_MS = 10 * 1000;
+constexpr int RF_HELD_LEASES_MAX = 256; /* a connection with so many cannot start to hold another */
 
 /* The writes of one worker. */
 struct rf_writes {

@@ -23,15 +23,13 @@
 #include "core/value/lease.h"
 #include "core/value/renewals.h"
 
-enum {
-    /* Memory of all writes of a queue, and of the held leases, which usually take 0.3 KiB each. */
-    RF_PENDING_WRITES_SIZE_MAX = 256 << 20,
-    /* The writes of held leases may exceed RF_PENDING_WRITES_SIZE_MAX by this many bytes. */
-    RF_RENEWALS_RESERVE_SIZE = 32 << 20,
-    /* A lease write that has waited longer, as in a paused process, is not executed before its
-     * worker has checked again that the client is still connected. */
-    RF_WRITE_RECHECK_MS = 500,
-};
+/* Memory of all writes of a queue, and of the held leases, which usually take 0.3 KiB each. */
+constexpr int RF_PENDING_WRITES_SIZE_MAX = 256 << 20;
+/* The writes of held leases may exceed RF_PENDING_WRITES_SIZE_MAX by this many bytes. */
+constexpr int RF_RENEWALS_RESERVE_SIZE = 32 << 20;
+/* A lease write that has waited longer, as in a paused process, is not executed before its
+ * worker has checked again that the client is still connected. */
+constexpr int RF_WRITE_RECHECK_MS = 500;
 
 enum rf_admin_op {
     RF_ADMIN_FORCE_LEAVE,

@@ -18,20 +18,18 @@
 #include "net/outbound/curl.h"
 #include "net/source/etcd/frames.h"
 
-enum {
-    CONNECT_TIMEOUT_MS = 3000,
-    AUTHENTICATE_TIMEOUT_MS = 5000,
-    POLL_MS_MAX = 1000,
-    LOOKUP_WAIT_MS = 500, /* then calls use the last addresses of a name */
-    LOOKUP_POLL_MS = 2,
-    UNSENT_SIZE_MAX = 4 << 20,
-    RECEIVED_SIZE_MAX = 2 * RF_ETCD_MESSAGE_SIZE_MAX,
-    SECRET_SIZE_MAX = 8192, /* for a password or an authentication token */
-    URL_SIZE = 512,
-    /* From this version on, a request with prior knowledge of HTTP/2 can reuse a connection. In
-     * libcurl 7.88.1 it cannot: see open_transfer. */
-    CLEARTEXT_REUSE_VERSION = 0x080901,
-};
+constexpr int CONNECT_TIMEOUT_MS = 3000;
+constexpr int AUTHENTICATE_TIMEOUT_MS = 5000;
+constexpr int POLL_MS_MAX = 1000;
+constexpr int LOOKUP_WAIT_MS = 500; /* then calls use the last addresses of a name */
+constexpr int LOOKUP_POLL_MS = 2;
+constexpr int UNSENT_SIZE_MAX = 4 << 20;
+constexpr int RECEIVED_SIZE_MAX = 2 * RF_ETCD_MESSAGE_SIZE_MAX;
+constexpr int SECRET_SIZE_MAX = 8192; /* for a password or an authentication token */
+constexpr int URL_SIZE = 512;
+/* From this version on, a request with prior knowledge of HTTP/2 can reuse a connection. In
+ * libcurl 7.88.1 it cannot: see open_transfer. */
+constexpr int CLEARTEXT_REUSE_VERSION = 0x080901;
 
 enum grpc_status {
     GRPC_NONE = -1,

@@ -24,10 +24,8 @@
 #include "core/base/log.h"
 #include "net/source/etcd/options.h"
 
-enum {
-    RF_ETCD_MESSAGE_SIZE_MAX = 64 << 20, /* the size limit for one response, in bytes */
-    RF_ETCD_CALLS_MAX = 32,              /* concurrent unary calls, each on its own connection */
-};
+constexpr int RF_ETCD_MESSAGE_SIZE_MAX = 64 << 20; /* the size limit for one response, in bytes */
+constexpr int RF_ETCD_CALLS_MAX = 32; /* concurrent unary calls, each on its own connection */
 
 /* The comments name the request and response types of each method. */
 enum rf_etcd_method {

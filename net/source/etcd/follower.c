@@ -17,19 +17,17 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
-enum {
-    /* The initial number of keys per page. It is halved whenever a response is too large. */
-    PAGE_SIZE_MAX = 2000,
-    PAGE_TIMEOUT_MS = 5000,
-    PROOF_INTERVAL_MS = 2000,
-    /* A progress request is repeated at this interval until the proof is complete. One request is
-     * not enough, because etcd 3.5.16 and 3.5.30 drop it while the watch is catching up. Every new
-     * watch catches up for up to 100 ms. */
-    PROGRESS_RETRY_MS = 100,
-    BACKOFF_MS_MIN = 50,
-    BACKOFF_MS_MAX = 2000,
-    BOUND_SIZE = RF_ETCD_PREFIX_SIZE_MAX + 2,
-};
+/* The initial number of keys per page. It is halved whenever a response is too large. */
+constexpr int PAGE_SIZE_MAX = 2000;
+constexpr int PAGE_TIMEOUT_MS = 5000;
+constexpr int PROOF_INTERVAL_MS = 2000;
+/* A progress request is repeated at this interval until the proof is complete. One request is
+ * not enough, because etcd 3.5.16 and 3.5.30 drop it while the watch is catching up. Every new
+ * watch catches up for up to 100 ms. */
+constexpr int PROGRESS_RETRY_MS = 100;
+constexpr int BACKOFF_MS_MIN = 50;
+constexpr int BACKOFF_MS_MAX = 2000;
+constexpr int BOUND_SIZE = RF_ETCD_PREFIX_SIZE_MAX + 2;
 
 /* Returns the prefix with `last` as its last byte. Since '0' follows '/' in ASCII, the keys under
  * the prefix range from "PREFIX/" to just before "PREFIX0". For all keys, both bounds are a NUL. */

@@ -16,7 +16,7 @@
 #include "net/source/mirror.h"
 
 /* If there is no proof for this long, the watch has failed and the store is stale. */
-enum { RF_ETCD_STALE_MS = 5000 };
+constexpr int RF_ETCD_STALE_MS = 5000;
 
 /* The follower borrows all pointers. */
 struct rf_etcd_follower_config {

@@ -9,7 +9,7 @@
 #include "core/base/text.h"
 
 /* A lease id, a UUID and a container id each end in at least this many hexadecimal digits. */
-enum { GENERATED_DIGITS_MIN = 12 };
+constexpr int GENERATED_DIGITS_MIN = 12;
 
 /* The names of nested JSON fields, up to the first NULL. */
 typedef const char *json_path[3];
@@ -37,7 +37,7 @@ static const struct format {
     {.name = "go-zero"},
 };
 
-enum { FORMATS_COUNT = sizeof(formats) / sizeof(formats[0]) };
+constexpr int FORMATS_COUNT = sizeof(formats) / sizeof(formats[0]);
 
 int rf_etcd_import_parse(const char *text, struct rf_etcd_import *ret_import, struct rf_error *err)
 {

@@ -6,7 +6,8 @@
 
 #include "core/encoding/bytes.h"
 
-enum { PREFIX_SIZE = 5, IDLE_CAPACITY_MAX = 64 << 10 };
+constexpr int PREFIX_SIZE = 5;
+constexpr int IDLE_CAPACITY_MAX = 64 << 10;
 
 /* Appends `size` uninitialized bytes. Returns them, or NULL if out of memory. */
 static uint8_t *extend(struct rf_etcd_frames *frames, size_t size)

@@ -7,7 +7,7 @@
 #include "core/lease/rules.h"
 
 /* If an expiry is not judged within this time, clients must learn that the group may be old. */
-enum { UNJUDGED_MS_MAX = 1000 };
+constexpr int UNJUDGED_MS_MAX = 1000;
 
 static_assert(offsetof(struct rf_etcd_kept, lease.member.id) == 0, "an item starts with its key");
 

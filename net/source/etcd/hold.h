@@ -14,7 +14,7 @@
 
 /* Services with etcd leases of their own need time to reconnect after an outage of etcd. A key of
  * theirs that disappears within this time after the outage is kept, also for this time. */
-enum { RF_ETCD_RETURN_S = 30 };
+constexpr int RF_ETCD_RETURN_S = 30;
 
 static inline bool rf_etcd_may_return(uint64_t outage_ns, uint64_t now_ns)
 {

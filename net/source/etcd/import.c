@@ -20,7 +20,9 @@
 #include "net/source/etcd/follower.h"
 #include "net/source/etcd/hold.h"
 
-enum { STORE_SIZE_MAX = 64 << 20, FDS_OF_SOURCE = 16, FDS_OF_PREFIX = 4 };
+constexpr int STORE_SIZE_MAX = 64 << 20;
+constexpr int FDS_OF_SOURCE = 16;
+constexpr int FDS_OF_PREFIX = 4;
 
 /* A key, under the id of its member. After a crash and a restart, a member has two keys until its
  * old lease expires. */

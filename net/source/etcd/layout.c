@@ -18,7 +18,7 @@
  * member's value for that key is stored inside the OURS object, under this name. */
 #define SHADOWED "meta_regfast"
 
-enum { DIGEST_TEXT_SIZE = 33 };
+constexpr int DIGEST_TEXT_SIZE = 33;
 
 /* ---- keys ---- */
 

@@ -16,12 +16,11 @@
 #include "core/placement/placement.h"
 #include "core/value/lease.h"
 
-enum {
-    RF_ETCD_PREFIX_SIZE_MAX = 255,
-    RF_ETCD_KEY_SIZE = RF_ETCD_PREFIX_SIZE_MAX + 16 + 4 * RF_NAME_SIZE_MAX, /* with the NUL */
-    RF_ETCD_VALUE_SIZE_MAX = 32 * 1024,
-    RF_ETCD_NUMBERS_MAX = 32,
-};
+constexpr int RF_ETCD_PREFIX_SIZE_MAX = 255;
+/* with the NUL */
+constexpr int RF_ETCD_KEY_SIZE = RF_ETCD_PREFIX_SIZE_MAX + 16 + 4 * RF_NAME_SIZE_MAX;
+constexpr int RF_ETCD_VALUE_SIZE_MAX = 32 * 1024;
+constexpr int RF_ETCD_NUMBERS_MAX = 32;
 
 enum rf_etcd_kind {
     /* These kinds decide which member owns a lookup key. They are "sealed": after a change to
@@ -44,7 +43,7 @@ enum rf_etcd_kind {
     RF_ETCD_SEAL,     /* "seals": one key for each group, with the id "" */
 };
 
-enum { RF_ETCD_KINDS_COUNT = RF_ETCD_SEAL + 1 };
+constexpr int RF_ETCD_KINDS_COUNT = RF_ETCD_SEAL + 1;
 
 static inline bool rf_etcd_kind_is_sealed(enum rf_etcd_kind kind)
 {

@@ -12,10 +12,8 @@
 #include "core/os/text_file.h"
 #include "core/security/tls_files.h"
 
-enum {
-    PORT_DEFAULT = 2379,
-    FILE_SIZE_MAX = 16 << 20,
-};
+constexpr int PORT_DEFAULT = 2379;
+constexpr int FILE_SIZE_MAX = 16 << 20;
 
 static bool is_tls(const char *url)
 {

@@ -10,7 +10,8 @@
 
 #define RF_ETCD_PREFIX_DEFAULT "regfast"
 
-enum { RF_ETCD_ENDPOINTS_MAX = 16, RF_ETCD_IMPORTS_MAX = 32 };
+constexpr int RF_ETCD_ENDPOINTS_MAX = 16;
+constexpr int RF_ETCD_IMPORTS_MAX = 32;
 
 struct rf_etcd_options {
     /* The values of the options. Each string is borrowed, and is NULL if its option is not given.

@@ -4,7 +4,8 @@
 #include "core/base/clock.h"
 #include "net/source/etcd/layout.h"
 
-enum { PROBE_INTERVAL_MS = 2000, PROBE_TIMEOUT_MS = 5000 };
+constexpr int PROBE_INTERVAL_MS = 2000;
+constexpr int PROBE_TIMEOUT_MS = 5000;
 
 bool rf_etcd_quota_is_full(const struct rf_etcd_quota *quota)
 {

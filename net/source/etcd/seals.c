@@ -18,14 +18,12 @@
 #include "core/base/map.h"
 #include "core/base/text.h"
 
-enum {
-    CANDIDATES_MAX = 64,
-    /* At most this many departed members are listed, in all groups together. */
-    DEPARTED_MAX = 100 * 1000,
-    SWEEP_MS = 1000,
-    /* A held group is published at most this often, because no seal paces its changes. */
-    HELD_INTERVAL_MS = 100,
-};
+constexpr int CANDIDATES_MAX = 64;
+/* At most this many departed members are listed, in all groups together. */
+constexpr int DEPARTED_MAX = 100 * 1000;
+constexpr int SWEEP_MS = 1000;
+/* A held group is published at most this often, because no seal paces its changes. */
+constexpr int HELD_INTERVAL_MS = 100;
 
 struct version {
     struct rf_etcd_keys keys;

@@ -17,13 +17,12 @@
 
 #include "net/source/etcd/hold.h"
 
-enum {
-    /* If no seal for a changed group arrives within this time, the group is published without a
-     * fencing token. */
-    RF_ETCD_SEAL_WAIT_MS = 1000,
-    RF_ETCD_SEAL_RETRY_MS = 250,
-    RF_ETCD_DEPARTED_S = 60, /* how long clients still see a member whose etcd key is gone */
-};
+/* If no seal for a changed group arrives within this time, the group is published without a
+ * fencing token. */
+constexpr int RF_ETCD_SEAL_WAIT_MS = 1000;
+constexpr int RF_ETCD_SEAL_RETRY_MS = 250;
+/* how long clients still see a member whose etcd key is gone */
+constexpr int RF_ETCD_DEPARTED_S = 60;
 
 struct rf_etcd_time {
     uint64_t ns; /* monotonic time, from rf_clock_ns */

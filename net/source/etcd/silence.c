@@ -6,13 +6,11 @@
 
 #include "core/base/clock.h"
 
-enum {
-    CALLS_MAX = 8,
-    CALL_TIMEOUT_MS = 3000,
-    /* The pause after a round, if an expiry waits for the next one, and otherwise. */
-    PAUSE_MS_MIN = 100,
-    PAUSE_MS_MAX = 500,
-};
+constexpr int CALLS_MAX = 8;
+constexpr int CALL_TIMEOUT_MS = 3000;
+/* The pause after a round, if an expiry waits for the next one, and otherwise. */
+constexpr int PAUSE_MS_MIN = 100;
+constexpr int PAUSE_MS_MAX = 500;
 
 /* ---- the sample ---- */
 

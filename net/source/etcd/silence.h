@@ -14,7 +14,7 @@
 #include "net/source/etcd/client.h"
 #include "net/source/etcd/seals.h"
 
-enum { RF_ETCD_SAMPLE_MAX = 32 };
+constexpr int RF_ETCD_SAMPLE_MAX = 32;
 
 /* To initialize this struct, set the first three fields and zero the rest. It needs no cleanup,
  * because freeing the client ends its calls. */

@@ -27,16 +27,14 @@
 #include "net/source/etcd/silence.h"
 #include "net/source/mirror.h"
 
-enum {
-    FDS_MAX = 96,
-    STORE_SIZE_MAX = 512 << 20,
-    SEALS_UNDER_WAY_MAX = 2 * RF_ETCD_OPERATIONS_MAX,
-    SEAL_TIMEOUT_MS = 5000,
-    SEAL_WARNING_INTERVAL_S = 60,
-    /* The loop runs at least once per TURN_MS. If a turn takes PAUSE_MS, the process was paused. */
-    TURN_MS = 500,
-    PAUSE_MS = 1500,
-};
+constexpr int FDS_MAX = 96;
+constexpr int STORE_SIZE_MAX = 512 << 20;
+constexpr int SEALS_UNDER_WAY_MAX = 2 * RF_ETCD_OPERATIONS_MAX;
+constexpr int SEAL_TIMEOUT_MS = 5000;
+constexpr int SEAL_WARNING_INTERVAL_S = 60;
+/* The loop runs at least once per TURN_MS. If a turn takes PAUSE_MS, the process was paused. */
+constexpr int TURN_MS = 500;
+constexpr int PAUSE_MS = 1500;
 
 static_assert(FDS_MAX >= 2 * RF_ETCD_CALLS_MAX + 16, "calls, streams and files");
 

@@ -12,7 +12,7 @@
 #include "net/source/etcd/client.h"
 
 /* The estimated number of bytes that the allocator and the trees add to each item. */
-enum { OVERHEAD_SIZE = 64 };
+constexpr int OVERHEAD_SIZE = 64;
 
 struct entry {
     struct rf_etcd_entry public;

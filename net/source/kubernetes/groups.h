@@ -14,7 +14,7 @@
 #include "core/base/map.h"
 #include "net/source/kubernetes/slice.h"
 
-enum { RF_KUBERNETES_HOLD_MS = 2000 };
+constexpr int RF_KUBERNETES_HOLD_MS = 2000;
 
 /* Zero it, and set `context`. */
 struct rf_kubernetes_groups {

@@ -16,7 +16,9 @@
 
 #define ACCOUNT_DIR "/var/run/secrets/kubernetes.io/serviceaccount/"
 
-enum { TOKEN_SIZE_MAX = 16 * 1024, HTTP_PORT = 80, HTTPS_PORT = 443 };
+constexpr int TOKEN_SIZE_MAX = 16 * 1024;
+constexpr int HTTP_PORT = 80;
+constexpr int HTTPS_PORT = 443;
 
 static size_t ip_size(const char *host, struct rf_address *ret_address)
 {

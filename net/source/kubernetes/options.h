@@ -9,11 +9,9 @@
 #include "core/base/error.h"
 #include "core/base/slice.h"
 
-enum {
-    RF_KUBERNETES_NAMESPACES_MAX = 64,
-    RF_KUBERNETES_URL_SIZE = 512,
-    RF_KUBERNETES_LIST_SIZE = RF_KUBERNETES_NAMESPACES_MAX * 64,
-};
+constexpr int RF_KUBERNETES_NAMESPACES_MAX = 64;
+constexpr int RF_KUBERNETES_URL_SIZE = 512;
+constexpr int RF_KUBERNETES_LIST_SIZE = RF_KUBERNETES_NAMESPACES_MAX * 64;
 
 /* Zeroed, then filled by the option parser. NULL: not given. */
 struct rf_kubernetes_options {

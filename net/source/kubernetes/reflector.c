@@ -11,25 +11,23 @@
 #include "core/base/text.h"
 #include "net/source/kubernetes/groups.h"
 
-enum {
-    WATCH_S = 30,                           /* after which the server ends a watch */
-    DATA_TIMEOUT_MS = (WATCH_S + 5) * 1000, /* only this detects a dead connection */
-    PROBE_TIMEOUT_MS = RF_REFLECTOR_PROBE_INTERVAL_MS - 1000,
-    WATCHES_APART_MS = 1000, /* if the server ends each one at once */
-    BACKOFF_MS_MIN = 200,
-    BACKOFF_MS_MAX = 6400,
-    EXPIRIES_SILENT_MAX = 6, /* in a row; by then the backoff is at its maximum */
+constexpr int WATCH_S = 30;                           /* after which the server ends a watch */
+constexpr int DATA_TIMEOUT_MS = (WATCH_S + 5) * 1000; /* only this detects a dead connection */
+constexpr int PROBE_TIMEOUT_MS = RF_REFLECTOR_PROBE_INTERVAL_MS - 1000;
+constexpr int WATCHES_APART_MS = 1000; /* if the server ends each one at once */
+constexpr int BACKOFF_MS_MIN = 200;
+constexpr int BACKOFF_MS_MAX = 6400;
+constexpr int EXPIRIES_SILENT_MAX = 6; /* in a row; by then the backoff is at its maximum */
 
-    PAGE_ITEMS = 32, /* of up to 1000 endpoints, which take about 300 KB */
-    PAGES_MAX = 16384,
-    CONTINUE_SIZE_MAX = 2048,
-    BODY_CAPACITY_MIN = 4096,
+constexpr int PAGE_ITEMS = 32; /* of up to 1000 endpoints, which take about 300 KB */
+constexpr int PAGES_MAX = 16384;
+constexpr int CONTINUE_SIZE_MAX = 2048;
+constexpr int BODY_CAPACITY_MIN = 4096;
 
-    STATUS_OK = 200,
-    STATUS_UNAUTHORIZED = 401,
-    STATUS_FORBIDDEN = 403,
-    STATUS_GONE = 410,
-};
+constexpr int STATUS_OK = 200;
+constexpr int STATUS_UNAUTHORIZED = 401;
+constexpr int STATUS_FORBIDDEN = 403;
+constexpr int STATUS_GONE = 410;
 
 static_assert(3 * CONTINUE_SIZE_MAX + 512 <= RF_REFLECTOR_PATH_SIZE, "room for the escaped token");
 

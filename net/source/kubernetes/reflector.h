@@ -14,12 +14,11 @@
 
 #include "net/source/kubernetes/slice.h"
 
-enum {
-    RF_REFLECTOR_PROBE_INTERVAL_MS = 10 * 1000,
-    RF_REFLECTOR_EVENT_SIZE_MAX = 4 << 20, /* bytes; the API server stores objects of up to 3 MiB */
-    RF_REFLECTOR_PAGE_SIZE_MAX = 16 << 20, /* bytes */
-    RF_REFLECTOR_PATH_SIZE = 8192,
-};
+constexpr int RF_REFLECTOR_PROBE_INTERVAL_MS = 10 * 1000;
+/* bytes; the API server stores objects of up to 3 MiB */
+constexpr int RF_REFLECTOR_EVENT_SIZE_MAX = 4 << 20;
+constexpr int RF_REFLECTOR_PAGE_SIZE_MAX = 16 << 20; /* bytes */
+constexpr int RF_REFLECTOR_PATH_SIZE = 8192;
 
 /* Each has at most one request at a time. */
 enum rf_reflector_channel {
@@ -28,7 +27,7 @@ enum rf_reflector_channel {
     RF_REFLECTOR_CUSTOM = RF_KUBERNETES_CUSTOM_SLICES,
     RF_REFLECTOR_PROBE,
 };
-enum { RF_REFLECTOR_CHANNELS_COUNT = RF_REFLECTOR_PROBE + 1 };
+constexpr int RF_REFLECTOR_CHANNELS_COUNT = RF_REFLECTOR_PROBE + 1;
 
 /* A GET request. */
 struct rf_reflector_request {

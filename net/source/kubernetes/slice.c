@@ -10,11 +10,9 @@
 #include "core/base/text.h"
 #include "core/encoding/address.h"
 
-enum {
-    LABEL_SIZE_MAX = 63, /* of a namespace, and of a label's value */
-    TEXT_SIZE = RF_NAME_SIZE_MAX + 1,
-    VERSION_DIGITS_MAX = 19,
-};
+constexpr int LABEL_SIZE_MAX = 63; /* of a namespace, and of a label's value */
+constexpr int TEXT_SIZE = RF_NAME_SIZE_MAX + 1;
+constexpr int VERSION_DIGITS_MAX = 19;
 
 #define DEFAULT_PORT_NAME "http"
 #define MANAGER_LABEL "endpointslice.kubernetes.io/managed-by"

@@ -21,15 +21,14 @@
 #include "net/source/kubernetes/reflector.h"
 #include "net/source/mirror.h"
 
-enum {
-    STALE_AFTER_MS = 3 * RF_REFLECTOR_PROBE_INTERVAL_MS, /* one probe may fail */
-    CONNECT_TIMEOUT_MS = 8 * 1000,                       /* allows one DNS timeout of 5 s */
-    POLL_MS_MAX = 1000,
-    MEMORY_SIZE_MAX = 256 << 20, /* a pod takes about 180 bytes, and twice that during a list */
-    FDS_OF_SOURCE = 8,
-    FDS_OF_REQUEST = 3, /* while it resolves a name */
-    STATUS_OK = 200,
-};
+constexpr int STALE_AFTER_MS = 3 * RF_REFLECTOR_PROBE_INTERVAL_MS; /* one probe may fail */
+constexpr int CONNECT_TIMEOUT_MS = 8 * 1000; /* allows one DNS timeout of 5 s */
+constexpr int POLL_MS_MAX = 1000;
+/* a pod takes about 180 bytes, and twice that during a list */
+constexpr int MEMORY_SIZE_MAX = 256 << 20;
+constexpr int FDS_OF_SOURCE = 8;
+constexpr int FDS_OF_REQUEST = 3; /* while it resolves a name */
+constexpr int STATUS_OK = 200;
 
 static_assert((int)RF_KUBERNETES_NAMESPACES_MAX <= RF_MIRROR_NAMESPACES_MAX, "each has a state");
 

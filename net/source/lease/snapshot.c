@@ -20,7 +20,7 @@
 
 #define FILE_NAME "registry.snapshot"
 
-enum { QUEUE_SIZE_MAX = 16 << 20 }; /* bytes; about 80 000 members without metadata */
+constexpr int QUEUE_SIZE_MAX = 16 << 20; /* bytes; about 80 000 members without metadata */
 
 /* ---- reading ---- */
 

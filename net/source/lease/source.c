@@ -26,12 +26,10 @@
 #include "net/lease/marks.h"
 #include "net/source/lease/snapshot.h"
 
-enum {
-    /* The maximum number of members in one event. The reconciler takes up to 4096 events for one
-     * catalog, so a burst of about 260,000 changes can be published at once. */
-    EVENT_MEMBERS_MAX = 64,
-    LEAVE_TIMEOUT_MS = 500,
-};
+/* The maximum number of members in one event. The reconciler takes up to 4096 events for one
+ * catalog, so a burst of about 260,000 changes can be published at once. */
+constexpr int EVENT_MEMBERS_MAX = 64;
+constexpr int LEAVE_TIMEOUT_MS = 500;
 
 struct rf_lease_source {
     struct rf_lease_shared shared;

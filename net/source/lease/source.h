@@ -17,7 +17,7 @@
 #include "net/service/status.h"
 #include "net/source/gossip.h"
 
-enum { RF_LEASE_SOURCE_FDS_MAX = RF_PEER_FDS_MAX + RF_CHECKS_FDS_MAX };
+constexpr int RF_LEASE_SOURCE_FDS_MAX = RF_PEER_FDS_MAX + RF_CHECKS_FDS_MAX;
 
 /* The pointers and the descriptor are borrowed for the life of the source. */
 struct rf_lease_source_config {

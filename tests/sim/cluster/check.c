@@ -13,10 +13,10 @@
 #include "tests/sim/cluster/private.h"
 #include "tests/support/gossip_check.h"
 
-enum {
-    ROUND_ROBIN_EVERY = 8,   /* events per round-robin check, which costs two cache misses */
-    FULL_CHECK_EVERY = 4096, /* events between full checks of a node, which are O(members) */
-};
+/* events per round-robin check, which costs two cache misses */
+constexpr int ROUND_ROBIN_EVERY = 8;
+/* events between full checks of a node, which are O(members) */
+constexpr int FULL_CHECK_EVERY = 4096;
 
 /* One node's view of another. */
 struct rf_sim_belief {

@@ -15,12 +15,10 @@
 #include "tests/sim/cluster/private.h"
 #include "tests/support/message_rules.h"
 
-enum {
-    NODES_MIN = 16,
-    SOCKET_BUFFER = 2 << 20, /* the size that the driver requests */
-    SOCKET_OVERHEAD = 768,   /* per small datagram, by Linux's accounting */
-    READ_IN_A_ROW = 64,      /* datagrams that the driver reads before it runs timers */
-};
+constexpr int NODES_MIN = 16;
+constexpr int SOCKET_BUFFER = 2 << 20; /* the size that the driver requests */
+constexpr int SOCKET_OVERHEAD = 768;   /* per small datagram, by Linux's accounting */
+constexpr int READ_IN_A_ROW = 64;      /* datagrams that the driver reads before it runs timers */
 
 #define WALL_START_NS (UINT64_C(1800000000) * RF_SIM_S)
 

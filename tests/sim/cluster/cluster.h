@@ -24,12 +24,10 @@
 #define RF_SIM_S UINT64_C(1000000000)
 #define RF_SIM_MINUTE (60 * RF_SIM_S)
 
-enum {
-    RF_SIM_NODES_MAX = 65536,   /* the index is two bytes of the address */
-    RF_SIM_PERCENT = 10000,     /* in ppm */
-    RF_SIM_LINK_KINDS_MAX = 32, /* distinct link settings in use at once */
-    RF_SIM_NAME_SIZE = 32,
-};
+constexpr int RF_SIM_NODES_MAX = 65536;   /* the index is two bytes of the address */
+constexpr int RF_SIM_PERCENT = 10000;     /* in ppm */
+constexpr int RF_SIM_LINK_KINDS_MAX = 32; /* distinct link settings in use at once */
+constexpr int RF_SIM_NAME_SIZE = 32;
 
 /* The behavior of one direction of a link. Zeroed: instant and lossless. */
 struct rf_sim_link {

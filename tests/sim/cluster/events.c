@@ -10,12 +10,11 @@
 #include "core/base/assert.h"
 #include "tests/sim/cluster/private.h"
 
-enum {
-    HEAP_ARITY = 4,       /* half as deep as a binary one, and children share cache lines */
-    CLASS_MIN_SHIFT = 7,  /* the smallest packet in the arena has 128 bytes, */
-    CLASS_MAX_SHIFT = 12, /* the largest 4096; push/pulls of more are few and come from malloc */
-    CLASS_LARGE = 15,
-};
+constexpr int HEAP_ARITY = 4; /* half as deep as a binary one, and children share cache lines */
+constexpr int CLASS_MIN_SHIFT = 7; /* the smallest packet in the arena has 128 bytes, */
+/* the largest 4096; push/pulls of more are few and come from malloc */
+constexpr int CLASS_MAX_SHIFT = 12;
+constexpr int CLASS_LARGE = 15;
 
 /* ---- the arena ---- */
 

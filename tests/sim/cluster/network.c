@@ -9,14 +9,12 @@
 #include "core/base/assert.h"
 #include "tests/sim/cluster/private.h"
 
-enum {
-    SEGMENT_SIZE = 1448,   /* of TCP on Ethernet */
-    WINDOW_SEGMENTS = 10,  /* the initial window (RFC 6928) */
-    CONNECT_TRIES_MAX = 6, /* Linux' tcp_syn_retries: after 1, 2, 4 ... s */
-    RESEND_TRIES_MAX = 8,  /* by then the exchange has long timed out */
-    DATAGRAM_MAX = 16384,  /* above RF_SWIM_PACKET_SIZE_MAX plus headers */
-    CORRUPT_BYTES_MAX = 8,
-};
+constexpr int SEGMENT_SIZE = 1448;   /* of TCP on Ethernet */
+constexpr int WINDOW_SEGMENTS = 10;  /* the initial window (RFC 6928) */
+constexpr int CONNECT_TRIES_MAX = 6; /* Linux' tcp_syn_retries: after 1, 2, 4 ... s */
+constexpr int RESEND_TRIES_MAX = 8;  /* by then the exchange has long timed out */
+constexpr int DATAGRAM_MAX = 16384;  /* above RF_SWIM_PACKET_SIZE_MAX plus headers */
+constexpr int CORRUPT_BYTES_MAX = 8;
 
 #define RESEND_NS (200 * RF_SIM_MS) /* Linux' TCP_RTO_MIN, doubled each time */
 

@@ -13,7 +13,8 @@
 
 size_t rf_sim_index(const struct rf_sim *sim, const char *name, size_t name_size)
 {
-    enum { PREFIX = 5, DIGITS_MAX = 5 };
+    constexpr int PREFIX = 5;
+    constexpr int DIGITS_MAX = 5;
     if (name_size <= PREFIX || name_size > PREFIX + DIGITS_MAX ||
         memcmp(name, "node-", PREFIX) != 0) {
         return RF_SIM_NODES_MAX;

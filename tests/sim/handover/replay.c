@@ -14,7 +14,7 @@
 #include "tests/support/failing_alloc.h"
 
 /* In successive calls a later and later allocation fails, and this period starts over. */
-enum { FAILURE_PERIOD = 31 };
+constexpr int FAILURE_PERIOD = 31;
 
 struct line {
     char *text;

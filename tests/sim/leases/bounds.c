@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { SILENCE_MS = RF_LEASES_SILENCE_MS };
+constexpr int SILENCE_MS = RF_LEASES_SILENCE_MS;
 
 int worst_ms[BOUNDS_COUNT];
 int verdicts_count;

@@ -12,13 +12,11 @@
 #include "core/catalog/catalog.h"
 #include "tests/sim/leases/bounds.h"
 
-enum {
-    DIAL_MS = 300,
-    TIMEOUT_MS = 1000, /* of a client */
-    LATE_MAX = 64,
-    OTHERS_MAX = 1024,
-    MESSAGES_PER_ROUND = 2, /* few, so that snapshots from several peers interleave */
-};
+constexpr int DIAL_MS = 300;
+constexpr int TIMEOUT_MS = 1000; /* of a client */
+constexpr int LATE_MAX = 64;
+constexpr int OTHERS_MAX = 1024;
+constexpr int MESSAGES_PER_ROUND = 2; /* few, so that snapshots from several peers interleave */
 
 struct message {
     struct rf_list_link link;

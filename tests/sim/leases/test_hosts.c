@@ -17,7 +17,10 @@
 #include "core/base/text.h"
 #include "core/lease/hosts.h"
 
-enum { REGISTRIES = 3, ALL = (1 << REGISTRIES) - 1, MEMBERS_MAX = 10000, TTL_MS = 30000 };
+constexpr int REGISTRIES = 3;
+constexpr int ALL = (1 << REGISTRIES) - 1;
+constexpr int MEMBERS_MAX = 10000;
+constexpr int TTL_MS = 30000;
 
 /* Each member has a host of its own. */
 struct member {

@@ -408,7 +408,7 @@ static void random_histories_keep_the_bounds(void **state)
 
 int main(void)
 {
-    enum { COUNT = sizeof(histories) / sizeof(histories[0]) };
+    constexpr int COUNT = sizeof(histories) / sizeof(histories[0]);
     struct CMUnitTest tests[COUNT + 1] = {[COUNT] =
                                               cmocka_unit_test(random_histories_keep_the_bounds)};
     for (size_t i = 0; i < COUNT; i++) {

@@ -27,25 +27,21 @@
 
 #include "core/lease/hosts.h"
 
-enum {
-    SLOTS_MAX = 5,
-    MEMBERS_MAX = 6,
-    GOSSIPER = SLOTS_MAX + MEMBERS_MAX, /* its host; the others are slots, then members */
-    HOSTS_COUNT = GOSSIPER + 1,
-    PROCESSES_MAX = 64,
-    NARROW_SIZE_MAX = 1200, /* bytes of a message that passes a narrow path */
-    STEP_MS = 50,
-    TTL_MS = 9000,
-    NEVER_MS = -1000000,
-};
+constexpr int SLOTS_MAX = 5;
+constexpr int MEMBERS_MAX = 6;
+constexpr int GOSSIPER = SLOTS_MAX + MEMBERS_MAX; /* its host; the others are slots, then members */
+constexpr int HOSTS_COUNT = GOSSIPER + 1;
+constexpr int PROCESSES_MAX = 64;
+constexpr int NARROW_SIZE_MAX = 1200; /* bytes of a message that passes a narrow path */
+constexpr int STEP_MS = 50;
+constexpr int TTL_MS = 9000;
+constexpr int NEVER_MS = -1000000;
 
 /* How a member's client behaves. */
-enum {
-    ROUND_ROBIN = 1, /* renews at the next registry each time */
-    HELD = 2,        /* holds a connection, and sends a sequence; not with UNNUMBERED */
-    UNNUMBERED = 4,  /* sends no instance */
-    DEAF = 8,        /* takes 202 for success */
-};
+constexpr int ROUND_ROBIN = 1; /* renews at the next registry each time */
+constexpr int HELD = 2;        /* holds a connection, and sends a sequence; not with UNNUMBERED */
+constexpr int UNNUMBERED = 4;  /* sends no instance */
+constexpr int DEAF = 8;        /* takes 202 for success */
 
 struct setup {
     int slots_count;

@@ -14,16 +14,14 @@
 #include "core/base/clock.h"
 #include "tests/sim/scenario/scenarios.h"
 
-enum {
-    REGISTRIES = 3,
-    FULL_VIEW_MAX = 3000, /* 7 GB of views */
-    DEPLOYED_MAX = 1000,  /* three minutes of CPU */
-    JOINS = 5,
-    IDLE_S = 10,
-    CRASHES = 5,   /* in each phase; fewer than make a mass failure */
-    SETTLE_S = 30, /* above the suspicion timeout */
-    EXIT_S = 3,    /* from the start of a leave */
-};
+constexpr int REGISTRIES = 3;
+constexpr int FULL_VIEW_MAX = 3000; /* 7 GB of views */
+constexpr int DEPLOYED_MAX = 1000;  /* three minutes of CPU */
+constexpr int JOINS = 5;
+constexpr int IDLE_S = 10;
+constexpr int CRASHES = 5;   /* in each phase; fewer than make a mass failure */
+constexpr int SETTLE_S = 30; /* above the suspicion timeout */
+constexpr int EXIT_S = 3;    /* from the start of a leave */
 
 static const uint32_t rates[] = {2, 15}; /* members replaced per second */
 
@@ -227,7 +225,7 @@ static void run_phase(struct rf_run *run, struct rf_sim *sim, struct phase *phas
 
 static void measure_cluster(struct rf_run *run)
 {
-    enum { RATES = sizeof(rates) / sizeof(rates[0]) };
+    constexpr int RATES = sizeof(rates) / sizeof(rates[0]);
     struct rf_sim sim;
     begin(run, &sim);
     rf_run_progress(run, 0, 1 + RATES, "at rest");

@@ -13,15 +13,13 @@
 #include "tests/sim/scenario/scenarios.h"
 #include "tests/sim/watch.h"
 
-enum {
-    HEAL_LIMIT_S = 300,
-    HEAL_AIM_S = 60,
-    FORM_LIMIT_S = 300,
-    SEEDS_OF_ALL = 3,
-    CRASH_EVERY_S = 20,
-    DOWN_MAX_S = 10,
-    LOSS_BORNE = 10, /* percent; false failures are expected above this */
-};
+constexpr int HEAL_LIMIT_S = 300;
+constexpr int HEAL_AIM_S = 60;
+constexpr int FORM_LIMIT_S = 300;
+constexpr int SEEDS_OF_ALL = 3;
+constexpr int CRASH_EVERY_S = 20;
+constexpr int DOWN_MAX_S = 10;
+constexpr int LOSS_BORNE = 10; /* percent; false failures are expected above this */
 
 struct account {
     struct rf_samples formed_s;
@@ -110,7 +108,7 @@ static void run_one(struct rf_run *run, size_t i, uint32_t corrupt_percent, stru
 void rf_scenario_corrupt(struct rf_run *run)
 {
     static const uint32_t percents[] = {1, 10, 25};
-    enum { PERCENTS = sizeof(percents) / sizeof(percents[0]) };
+    constexpr int PERCENTS = sizeof(percents) / sizeof(percents[0]);
     struct account all = {};
     for (size_t k = 0; k < PERCENTS; k++) {
         struct account account = {};

@@ -48,7 +48,7 @@ static uint64_t failed_count(const struct rf_sim *sim)
 
 static void finish(struct rf_run *run, struct rf_sim *sim, struct account *account)
 {
-    enum { HEAL_S = 300 };
+    constexpr int HEAL_S = 300;
     double healed_s = rf_run_heal(sim, HEAL_S * RF_SIM_S);
     account->cuts++;
     account->not_healed += isinf(healed_s);

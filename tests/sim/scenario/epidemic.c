@@ -20,10 +20,8 @@
 #include "gossip/table/broadcast.h"
 #include "tests/sim/scenario/scenarios.h"
 
-enum {
-    STEPS = 30, /* of STEP_NS: the model has ended by then */
-    ERRORS = 3, /* standard errors */
-};
+constexpr int STEPS = 30; /* of STEP_NS: the model has ended by then */
+constexpr int ERRORS = 3; /* standard errors */
 
 #define STEP_NS (RF_SIM_S / 10)
 
@@ -79,7 +77,8 @@ static void run_one(struct rf_run *run, size_t i, size_t members, uint32_t loss_
 
 static double model(size_t members, uint32_t loss_percent, double seconds)
 {
-    enum { FANOUT = 3, MULT = 4 };
+    constexpr int FANOUT = 3;
+    constexpr int MULT = 4;
     static const double interval_s = 0.2;
     double arrives = 1 - loss_percent / 100.0;
     double missed = exp(-(double)rf_broadcast_transmit_limit(MULT, members) * arrives);
@@ -113,7 +112,7 @@ static void tell(struct rf_run *run, size_t members, uint32_t loss_percent, cons
     rf_run_at_most(run, behind, "%", margin_percent,
                    "n %zu, %u %% loss: behind the model at any time, at most", members,
                    loss_percent);
-    enum { EARLY = 4 }; /* half a second */
+    constexpr int EARLY = 4; /* half a second */
     rf_run_figure(run, 100 * sums->sum[EARLY] / sums->updates, "%",
                   "n %zu, %u %%: reached after 0.5 s, mean (model %.3f %%)", members, loss_percent,
                   100 * model(members, loss_percent, 0.5));
@@ -126,7 +125,7 @@ void rf_scenario_epidemic(struct rf_run *run)
 {
     static const size_t sizes[] = {128, 1000};
     static const uint32_t losses_percent[] = {10, 50};
-    enum { LOSSES = sizeof(losses_percent) / sizeof(losses_percent[0]) };
+    constexpr int LOSSES = sizeof(losses_percent) / sizeof(losses_percent[0]);
     size_t sizes_count = run->has_members ? 1 : sizeof(sizes) / sizeof(sizes[0]);
     for (size_t size = 0; size < sizes_count; size++) {
         size_t members = run->has_members ? run->members : sizes[size];

@@ -11,7 +11,10 @@
 #include "tests/sim/scenario/scenarios.h"
 #include "tests/sim/watch.h"
 
-enum { HEAL_LIMIT_S = 600, PERIOD_S = 20, BAD_LOSS_PERCENT = 80, STEPS = 20 };
+constexpr int HEAL_LIMIT_S = 600;
+constexpr int PERIOD_S = 20;
+constexpr int BAD_LOSS_PERCENT = 80;
+constexpr int STEPS = 20;
 
 struct flaky {
     struct rf_watch watch;

@@ -11,14 +11,12 @@
 #include "core/base/assert.h"
 #include "tests/sim/scenario/scenarios.h"
 
-enum {
-    REGISTRIES = 3,
-    CUT_S = 120,
-    DEATHS_LIMIT_S = 300,
-    OVER_AIM_S = 5, /* an isolation check takes 1.5 s */
-    HEAL_LIMIT_S = 300,
-    HEAL_AIM_S = 60,
-};
+constexpr int REGISTRIES = 3;
+constexpr int CUT_S = 120;
+constexpr int DEATHS_LIMIT_S = 300;
+constexpr int OVER_AIM_S = 5; /* an isolation check takes 1.5 s */
+constexpr int HEAL_LIMIT_S = 300;
+constexpr int HEAL_AIM_S = 60;
 
 struct account {
     struct rf_samples known;  /* time until the registry detects its isolation */

@@ -10,7 +10,9 @@
 #include "tests/sim/scenario/scenarios.h"
 #include "tests/sim/watch.h"
 
-enum { LOSS_PERCENT = 10, FORM_LIMIT_S = 300, STEPS = 24 };
+constexpr int LOSS_PERCENT = 10;
+constexpr int FORM_LIMIT_S = 300;
+constexpr int STEPS = 24;
 
 struct account {
     struct rf_samples seconds;

@@ -8,14 +8,12 @@
 #include "core/base/assert.h"
 #include "tests/sim/scenario/scenarios.h"
 
-enum {
-    REGISTRIES = 3, /* the first members; they survive */
-    LIMIT_S = 400,
-    REFUSED_AIM_S = 15,
-    SILENT_AIM_S = 45,
-    LEAVE_LIMIT_S = 20,
-    LEAVE_AIM_S = 3,
-};
+constexpr int REGISTRIES = 3; /* the first members; they survive */
+constexpr int LIMIT_S = 400;
+constexpr int REFUSED_AIM_S = 15;
+constexpr int SILENT_AIM_S = 45;
+constexpr int LEAVE_LIMIT_S = 20;
+constexpr int LEAVE_AIM_S = 3;
 
 struct failure_counts {
     size_t registries_count;

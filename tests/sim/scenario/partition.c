@@ -9,7 +9,8 @@
 #include "tests/sim/scenario/scenarios.h"
 
 static const uint64_t cuts_s[] = {1, 10, 60, 300, 1800};
-enum { CUTS = sizeof(cuts_s) / sizeof(cuts_s[0]), HEAL_LIMIT_S = 300 };
+constexpr int CUTS = sizeof(cuts_s) / sizeof(cuts_s[0]);
+constexpr int HEAL_LIMIT_S = 300;
 
 void rf_scenario_partition(struct rf_run *run)
 {

@@ -12,10 +12,11 @@
 #include "tests/sim/scenario/scenarios.h"
 #include "tests/sim/watch.h"
 
-enum { HEAL_LIMIT_S = 300, HEAL_AIM_S = 60 };
+constexpr int HEAL_LIMIT_S = 300;
+constexpr int HEAL_AIM_S = 60;
 
 static const uint64_t pauses_s[] = {1, 3, 10, 30, 100, 300};
-enum { PAUSES = sizeof(pauses_s) / sizeof(pauses_s[0]) };
+constexpr int PAUSES = sizeof(pauses_s) / sizeof(pauses_s[0]);
 
 struct account {
     uint64_t deaths_by_woken; /* unpaused members declared failed by paused ones */
@@ -55,7 +56,7 @@ static void run_one(struct rf_run *run, size_t i, size_t paused, size_t k, struc
 void rf_scenario_pause(struct rf_run *run)
 {
     size_t groups[] = {1, run->members / 8 > 1 ? run->members / 8 : 2, run->members / 2};
-    enum { GROUPS = sizeof(groups) / sizeof(groups[0]) };
+    constexpr int GROUPS = sizeof(groups) / sizeof(groups[0]);
     struct account account = {};
     for (size_t k = 0; k < PAUSES; k++) {
         for (size_t group = 0; group < GROUPS; group++) {

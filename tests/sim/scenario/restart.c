@@ -12,14 +12,12 @@
 #include "tests/sim/scenario/scenarios.h"
 #include "tests/sim/watch.h"
 
-enum {
-    HEAL_LIMIT_S = 300,
-    HEAL_AIM_S = 60,
-    SNAPSHOT_AGE_MS = 500,
-    KNOWN_FIRST = 3, /* gossip/node/joiner.h */
-    DAMAGED_EVERY = 4,
-    FLIPS_MAX = 4,
-};
+constexpr int HEAL_LIMIT_S = 300;
+constexpr int HEAL_AIM_S = 60;
+constexpr int SNAPSHOT_AGE_MS = 500;
+constexpr int KNOWN_FIRST = 3; /* gossip/node/joiner.h */
+constexpr int DAMAGED_EVERY = 4;
+constexpr int FLIPS_MAX = 4;
 
 struct kind {
     const char *name;
@@ -38,7 +36,7 @@ static const struct kind kinds[] = {
     {"all within 10 s, down 1 to 5 s", 100, 10, 1, 5, 0, 0},
     {"all at once, down 1 to 5 s, 10 % loss", 100, 0, 1, 5, 10, 0},
 };
-enum { KINDS = sizeof(kinds) / sizeof(kinds[0]) };
+constexpr int KINDS = sizeof(kinds) / sizeof(kinds[0]);
 
 struct process {
     size_t index;
@@ -97,7 +95,7 @@ static void end_process(struct rf_sim *sim, void *context)
 /* Like gossip/node/joiner.c: 3 previous nodes, then 6, 12 and 16, until it is not alone. */
 static void join_step(struct rf_sim *sim, void *context)
 {
-    enum { PAUSE_MAX_S = 30 };
+    constexpr int PAUSE_MAX_S = 30;
     struct process *process = context;
     const struct rf_sim_node *node = &sim->nodes[process->index];
     if (process->tries > 0 && node->joins_done > process->joins_done &&

@@ -19,10 +19,10 @@
 #include "tests/sim/scenario/scenarios.h"
 #include "tests/sim/watch.h"
 
-enum { HEAL_LIMIT_S = 300 };
+constexpr int HEAL_LIMIT_S = 300;
 
 static const uint64_t intervals_ms[] = {64, 1024, 16384};
-enum { INTERVALS = sizeof(intervals_ms) / sizeof(intervals_ms[0]) };
+constexpr int INTERVALS = sizeof(intervals_ms) / sizeof(intervals_ms[0]);
 
 struct stall {
     size_t index;
@@ -136,10 +136,8 @@ static double part(double of_ours, double of_plain)
 
 static const size_t slow_counts[] = {1, 2, 4, 8, 16, 32};
 static const uint64_t stalls_ms[] = {128, 512, 2048, 8192, 32768};
-enum {
-    SLOW_COUNTS = sizeof(slow_counts) / sizeof(slow_counts[0]),
-    STALLS = sizeof(stalls_ms) / sizeof(stalls_ms[0]),
-};
+constexpr int SLOW_COUNTS = sizeof(slow_counts) / sizeof(slow_counts[0]);
+constexpr int STALLS = sizeof(stalls_ms) / sizeof(stalls_ms[0]);
 
 struct grid {
     struct outcome plain;

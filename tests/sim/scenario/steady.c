@@ -6,7 +6,7 @@
 #include "core/base/assert.h"
 #include "tests/sim/scenario/scenarios.h"
 
-enum { CRASHES = 10 };
+constexpr int CRASHES = 10;
 
 static void crash(struct rf_sim *sim, void *context)
 {
@@ -20,7 +20,7 @@ static void crash(struct rf_sim *sim, void *context)
 
 void rf_scenario_steady(struct rf_run *run)
 {
-    enum { STEPS = 20 };
+    constexpr int STEPS = 20;
     struct rf_samples rates = {};
     double packets = 0;
     double stream_bytes = 0;

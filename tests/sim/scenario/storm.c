@@ -11,12 +11,10 @@
 #include "tests/sim/scenario/scenarios.h"
 #include "tests/sim/watch.h"
 
-enum {
-    HEAL_LIMIT_S = 300,
-    HEAL_AIM_S = 60,
-    SEEDS_OF_ALL = 3, /* members that all join through */
-    OLD_UPDATES_MAX = 5,
-};
+constexpr int HEAL_LIMIT_S = 300;
+constexpr int HEAL_AIM_S = 60;
+constexpr int SEEDS_OF_ALL = 3; /* members that all join through */
+constexpr int OLD_UPDATES_MAX = 5;
 
 struct storm {
     const char *name;
@@ -31,7 +29,7 @@ static const struct storm storms[] = {
     {"within 60 s, down up to 30 s", 60 * RF_SIM_S, 30 * RF_SIM_S, 0},
     {"within 10 s, down up to 5 s, 10 % loss", 10 * RF_SIM_S, 5 * RF_SIM_S, 10},
 };
-enum { STORMS = sizeof(storms) / sizeof(storms[0]) };
+constexpr int STORMS = sizeof(storms) / sizeof(storms[0]);
 
 static void end_process(struct rf_sim *sim, void *context)
 {

@@ -12,11 +12,9 @@
 #include "core/base/assert.h"
 #include "tests/sim/scenario/scenarios.h"
 
-enum {
-    FULL_VIEW_MAX = 5000, /* a view costs 400 bytes for each member: 10 GB all together */
-    SEEN_MAX = 1500,      /* size of a partial view */
-    SUBJECTS = 64,        /* members that are in every view, and that change */
-};
+constexpr int FULL_VIEW_MAX = 5000; /* a view costs 400 bytes for each member: 10 GB all together */
+constexpr int SEEN_MAX = 1500;      /* size of a partial view */
+constexpr int SUBJECTS = 64;        /* members that are in every view, and that change */
 
 struct update {
     size_t subject;
@@ -39,7 +37,7 @@ static void on_member(struct rf_sim *sim, size_t observer, const struct rf_outpu
 /* Adds each other member's delay; INFINITY if gossip missed it. */
 static void update_one(struct rf_sim *sim, size_t subjects, struct rf_samples *seconds)
 {
-    enum { WAIT_S = 3 }; /* above the targets */
+    constexpr int WAIT_S = 3; /* above the targets */
     struct update update = {.subject = rf_random_below(&sim->random, subjects),
                             .at_ns = sim->now_ns,
                             .seconds = seconds};
@@ -83,7 +81,7 @@ static void form_in_part(struct rf_sim *sim, size_t members)
  * limit. */
 static void run_size(struct rf_run *run, size_t members)
 {
-    enum { REST_S = 3 };
+    constexpr int REST_S = 3;
     struct rf_samples seconds = {};
     struct rf_sim sim;
     rf_run_begin(run, &sim, run->seed);

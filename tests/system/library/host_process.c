@@ -16,7 +16,7 @@
 
 #include "client/c/regfast.h"
 
-enum { TIMEOUT_MS = 50 * 1000 };
+constexpr int TIMEOUT_MS = 50 * 1000;
 
 static char error[REGFAST_ERROR_SIZE];
 static struct regfast_registration *registration;

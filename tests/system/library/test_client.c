@@ -75,7 +75,7 @@ static void client_matches_as_the_catalog_does(void **state)
 static void client_matches_many_keys_in_one_call_and_in_several_requests(void **state)
 {
     (void)state;
-    enum { KEYS_COUNT = 5000 };
+    constexpr int KEYS_COUNT = 5000;
     static char texts[KEYS_COUNT][32];
     static struct regfast_key keys[KEYS_COUNT];
     static struct regfast_owner owners[KEYS_COUNT];
@@ -163,7 +163,7 @@ static void client_lists_members_with_their_states(void **state)
 static void client_lists_of_many_pages_are_complete_and_in_order(void **state)
 {
     (void)state;
-    enum { MEMBERS_COUNT = 3000 };
+    constexpr int MEMBERS_COUNT = 3000;
     char id[32];
     char addr[200];
     memset(addr, 'a', sizeof(addr) - 1); /* long ones: more pages */

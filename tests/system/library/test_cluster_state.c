@@ -14,11 +14,9 @@
 #include "client/c/regfast.h"
 #include "tests/support/served_io.h"
 
-enum {
-    CALLS_COUNT = 100,
-    CALL_TIMEOUT_MS = 2 * TIMEOUT_MS,
-    HEARTBEAT_MS = 100,
-};
+constexpr int CALLS_COUNT = 100;
+constexpr int CALL_TIMEOUT_MS = 2 * TIMEOUT_MS;
+constexpr int HEARTBEAT_MS = 100;
 
 static struct served first, second; /* both know web; only the second one knows db */
 static struct regfast_client *client;

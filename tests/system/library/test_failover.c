@@ -24,14 +24,12 @@
 #include "tests/support/listener.h"
 #include "tests/support/served_io.h"
 
-enum {
-    REGISTRIES_COUNT = 3,
-    RESTARTS_COUNT = 12,
-    RESTART_MS = 50,
-    SUBMITTED_COUNT = 2000,
-    THREADS_COUNT = 4,
-    CALLS_COUNT = 300, /* of a thread */
-};
+constexpr int REGISTRIES_COUNT = 3;
+constexpr int RESTARTS_COUNT = 12;
+constexpr int RESTART_MS = 50;
+constexpr int SUBMITTED_COUNT = 2000;
+constexpr int THREADS_COUNT = 4;
+constexpr int CALLS_COUNT = 300; /* of a thread */
 
 static struct served registries[REGISTRIES_COUNT];
 static struct served oracle; /* knows the same, and stays: what is right is asked of its catalog */
@@ -143,7 +141,7 @@ static void calls_during_rolling_restarts_are_all_answered(void **state)
 static void clients_begin_with_any_registry_or_in_order(void **state)
 {
     (void)state;
-    enum { CLIENTS_COUNT = 64 };
+    constexpr int CLIENTS_COUNT = 64;
     unsigned begun[REGISTRIES_COUNT] = {};
     const struct regfast_options options = {.size = sizeof(options), .in_order = 1};
     open_client(&options);
@@ -302,7 +300,7 @@ static void submitted_without_keys_is_done_at_once(void **state)
 static void submitted_requests_mix_with_calls_that_wait(void **state)
 {
     (void)state;
-    enum { KEYS_COUNT = 3 };
+    constexpr int KEYS_COUNT = 3;
     struct regfast_owner many[KEYS_COUNT];
     const struct regfast_key keys[KEYS_COUNT] = {{"a", 1}, {"b", 1}, {nullptr, 0}};
     struct regfast_completion done;
@@ -594,7 +592,8 @@ static void client_goes_on_in_parent_and_child(void **state)
  * it. Then each number must still mean the same file, with nothing in it. */
 static int keep_own_files(int (*use)(void))
 {
-    enum { FIRST = 3, FILES_COUNT = 64 };
+    constexpr int FIRST = 3;
+    constexpr int FILES_COUNT = 64;
     struct stat before[FILES_COUNT];
     for (int fd = FIRST; fd < 1024; fd++) {
         (void)close(fd);

@@ -16,13 +16,11 @@
 #include "client/c/member/handover/handover.h"
 #include "tests/support/served_io.h"
 
-enum {
-    KEYS_COUNT = 2000,
-    WEIGHT = 100,
-    NONE = RF_NO_NEXT_WEIGHT,
-    PATIENT_MS = 60000,
-    QUIET_MS = 100
-};
+constexpr int KEYS_COUNT = 2000;
+constexpr int WEIGHT = 100;
+constexpr int NONE = RF_NO_NEXT_WEIGHT;
+constexpr int PATIENT_MS = 60000;
+constexpr int QUIET_MS = 100;
 
 static struct served served;
 static struct regfast_client *client;

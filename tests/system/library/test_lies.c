@@ -28,15 +28,14 @@
 #include "tests/support/listener.h"
 #include "tests/support/served.h"
 
-enum {
-    OUT_SIZE = 4096,
-    TIMEOUT_MS = 60 * 1000,   /* a call's where it is answered */
-    CALL_TIMEOUT_MS = 1000,   /* where it is not */
-    SHARED_TIMEOUT_MS = 6000, /* where half of it goes to another registry, which answers */
-    POLL_MS = 20,
-    HANG = 0,             /* a liar's reply of no bytes: it says nothing more */
-    CLOSE_AFTER = 1 << 30 /* added to the size of a reply: closes once it is sent */
-};
+constexpr int OUT_SIZE = 4096;
+constexpr int TIMEOUT_MS = 60 * 1000; /* a call's where it is answered */
+constexpr int CALL_TIMEOUT_MS = 1000; /* where it is not */
+/* where half of it goes to another registry, which answers */
+constexpr int SHARED_TIMEOUT_MS = 6000;
+constexpr int POLL_MS = 20;
+constexpr int HANG = 0;              /* a liar's reply of no bytes: it says nothing more */
+constexpr int CLOSE_AFTER = 1 << 30; /* added to the size of a reply: closes once it is sent */
 
 /* Writes what the server answers to a request, and returns its size. `index` counts requests. */
 typedef int lie(unsigned index, const struct rf_wire_header *request, uint8_t *out);
@@ -406,7 +405,8 @@ static void lies_of_silence_end_at_the_time_out(void **state)
 static void lies_of_silence_leave_each_submitted_request_its_time(void **state)
 {
     (void)state;
-    enum { COUNT = 4, APART_MS = CALL_TIMEOUT_MS / 5 };
+    constexpr int COUNT = 4;
+    constexpr int APART_MS = CALL_TIMEOUT_MS / 5;
     struct regfast_owner owner;
     struct regfast_completion done;
     uint64_t begin_ms[COUNT];
@@ -543,7 +543,8 @@ static void lies_of_silence_leave_time_for_another_registry(void **state)
 static void lies_of_a_host_that_is_gone_leave_time_for_another_registry(void **state)
 {
     (void)state;
-    enum { QUEUE_MAX = 16, CONNECT_MS = 200 };
+    constexpr int QUEUE_MAX = 16;
+    constexpr int CONNECT_MS = 200;
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t size = sizeof(address);
     int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);

@@ -144,7 +144,7 @@ static void name_that_has_another_program_at_its_first_address_is_reached(void *
 /* The client's connection. Returns the descriptor, and the port of this end. */
 static int find_connection(unsigned *ret_port)
 {
-    enum { DESCRIPTORS_MAX = 256 };
+    constexpr int DESCRIPTORS_MAX = 256;
     const int registry_port = atoi(strchr(served.addr, ':') + 1);
     for (int fd = 0; fd < DESCRIPTORS_MAX; fd++) {
         struct sockaddr_in address;
@@ -163,7 +163,7 @@ static int find_connection(unsigned *ret_port)
 static void connection_that_a_firewall_has_dropped_costs_half_of_the_time(void **state)
 {
     (void)state;
-    enum { IDLE_MS = 1100 };
+    constexpr int IDLE_MS = 1100;
     char command[80];
     unsigned port;
     open_client("127.0.0.20");
@@ -182,7 +182,8 @@ static void connection_that_a_firewall_has_dropped_costs_half_of_the_time(void *
 static void calls_after_a_cut_do_not_try_what_was_discovered_first(void **state)
 {
     (void)state;
-    enum { CUTS_COUNT = 5, SILENT_COUNT = 3 };
+    constexpr int CUTS_COUNT = 5;
+    constexpr int SILENT_COUNT = 3;
     const struct regfast_options options = {.size = sizeof(options)};
     uint64_t worst_ms = 0;
     assert_int_equal(regfast_open(served.addr, &options, &client, error, sizeof(error)), 0);

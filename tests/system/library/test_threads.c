@@ -16,10 +16,8 @@
 #include "tests/support/listener.h"
 #include "tests/support/served_io.h"
 
-enum {
-    CALLERS_COUNT = 32,
-    KEY_SIZE_STEP = 100, /* so that some requests do not fit on the stack */
-};
+constexpr int CALLERS_COUNT = 32;
+constexpr int KEY_SIZE_STEP = 100; /* so that some requests do not fit on the stack */
 
 struct caller {
     pthread_t thread;

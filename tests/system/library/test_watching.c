@@ -28,10 +28,8 @@
 #include "tests/support/served_io.h"
 #include "tests/support/time_limit.h"
 
-enum {
-    HEARTBEAT_MS = 400, /* two of them must do for an answer of a busy host */
-    KEYS_COUNT = 200,
-};
+constexpr int HEARTBEAT_MS = 400; /* two of them must do for an answer of a busy host */
+constexpr int KEYS_COUNT = 200;
 
 static struct served first, second;
 static struct regfast_client *client;
@@ -181,7 +179,7 @@ static void watch_knows_what_the_registry_knows_and_what_changes(void **state)
 static void updates_that_have_arrived_are_published_together(void **state)
 {
     (void)state;
-    enum { CHANGES = 20 };
+    constexpr int CHANGES = 20;
     served_begin(&first, nullptr);
     open_client(first.addr, false, false);
     eventually(is_live);
@@ -236,7 +234,7 @@ static void watch_is_kept_current_by_calls_and_by_an_event_loop(void **state)
 static void watch_outlives_a_program_that_polls_late(void **state)
 {
     (void)state;
-    enum { SLOW_HEARTBEAT_MS = 400 };
+    constexpr int SLOW_HEARTBEAT_MS = 400;
     const struct regfast_options options = {.size = sizeof(options),
                                             .heartbeat_ms = SLOW_HEARTBEAT_MS};
     served_begin(&first, nullptr);
@@ -460,7 +458,7 @@ static void watch_discovers_registries_and_uses_them(void **state)
     served_stop(&second);
 }
 
-enum { OTHERS_COUNT = RF_REGISTRIES_MAX - 1 }; /* beside the one that is given */
+constexpr int OTHERS_COUNT = RF_REGISTRIES_MAX - 1; /* beside the one that is given */
 
 static void put_others(char first_letter, uint16_t port, enum rf_member_state member_state)
 {

@@ -15,7 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { TIMEOUT_MS = 60000 };
+constexpr int TIMEOUT_MS = 60000;
 
 static char error[REGFAST_ERROR_SIZE];
 #define ERRBUF error, sizeof(error)

@@ -11,7 +11,8 @@
 
 #include "core/base/assert.h"
 
-enum { TEXT_SIZE = 16, TAGS_COUNT = 4 };
+constexpr int TEXT_SIZE = 16;
+constexpr int TAGS_COUNT = 4;
 
 struct fake_member {
     char name[TEXT_SIZE];

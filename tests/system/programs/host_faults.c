@@ -30,7 +30,7 @@
 
 enum kind { NONE, ALLOCATE, CONNECT, EPOLL_WAIT, CLOCK, SLOW_TABLE, FULL_DISK, STALLED_DISK };
 
-enum { TABLE_SIZE_MIN = 100 * 1000 }; /* bytes; a smaller table is not delayed */
+constexpr int TABLE_SIZE_MIN = 100 * 1000; /* bytes; a smaller table is not delayed */
 
 static const struct fault {
     /* The smallest size that fails, an errno, a shift in s, a delay in ms, or the size to which a

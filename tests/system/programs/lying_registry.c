@@ -13,7 +13,7 @@
 #include "core/base/assert.h"
 #include "core/wire/wire.h"
 
-enum { VERSION = 3 };
+constexpr int VERSION = 3;
 
 static const struct rf_member members[] = {
     {.id = "one", .addr = "10.0.0.1:80", .weight = 100, .state = RF_MEMBER_ALIVE},

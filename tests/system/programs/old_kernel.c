@@ -13,7 +13,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-enum { FIRST_NEWER_CALL = SYS_pidfd_send_signal };
+constexpr int FIRST_NEWER_CALL = SYS_pidfd_send_signal;
 
 int main(int argc, char **argv)
 {

@@ -6,7 +6,7 @@
 #include <dlfcn.h>
 #include <liburing.h>
 
-enum { FEATURE_NO_IOWAIT = 1 << 17 };
+constexpr int FEATURE_NO_IOWAIT = 1 << 17;
 
 __attribute__((visibility("default"))) int
 io_uring_queue_init_params(unsigned entries, struct io_uring *ring, struct io_uring_params *p)

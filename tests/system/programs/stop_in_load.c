@@ -25,15 +25,13 @@
 #include "core/encoding/address.h"
 #include "core/wire/wire.h"
 
-enum {
-    CONNECTIONS = 6,
-    DEAF = 2,     /* of them, the first: those that do not read for a while */
-    WINDOW = 512, /* requests in flight on each */
-    DEAF_WINDOW = 1000 * 1000,
-    LOAD_REPLIES = 200000, /* of all, before the signal */
-    DATA_SIZE = 64 * 1024,
-    TIMEOUT_MS = 60 * 1000,
-};
+constexpr int CONNECTIONS = 6;
+constexpr int DEAF = 2;     /* of them, the first: those that do not read for a while */
+constexpr int WINDOW = 512; /* requests in flight on each */
+constexpr int DEAF_WINDOW = 1000 * 1000;
+constexpr int LOAD_REPLIES = 200000; /* of all, before the signal */
+constexpr int DATA_SIZE = 64 * 1024;
+constexpr int TIMEOUT_MS = 60 * 1000;
 
 struct connection {
     int fd;
@@ -203,7 +201,7 @@ static void note_acknowledged(struct connection *connection)
 /* Sends to those that shall be deaf until nothing moves any more: the server waits for them. */
 static void fill_deaf(void)
 {
-    enum { QUIET_ROUNDS = 50 };
+    constexpr int QUIET_ROUNDS = 50;
     const struct timespec pause = {.tv_nsec = 2 * 1000 * 1000};
     for (int i = 0; i < DEAF; i++) {
         connections[i].window = DEAF_WINDOW;

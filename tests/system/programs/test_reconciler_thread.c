@@ -20,12 +20,10 @@
 #include "net/source/gossip.h"
 #include "tests/system/programs/fake_gossip.h"
 
-enum {
-    WAIT_MS = 60 * 1000,
-    READERS_COUNT = 3,
-    CHURN_MEMBERS_COUNT = 40,
-    CHURN_EVENTS_COUNT = 4000,
-};
+constexpr int WAIT_MS = 60 * 1000;
+constexpr int READERS_COUNT = 3;
+constexpr int CHURN_MEMBERS_COUNT = 40;
+constexpr int CHURN_EVENTS_COUNT = 4000;
 
 struct fixture {
     struct rf_gossip_source source;
@@ -255,7 +253,7 @@ static size_t large_count(struct rf_reader *reader)
 
 static void reconciler_thread_lets_no_group_wait_for_a_large_one(void **state)
 {
-    enum { LARGE = 10 };
+    constexpr int LARGE = 10;
     struct fixture *fixture = *state;
     struct rf_reader *reader = new_reader(fixture);
     atomic_store(&are_builds_held, true);
@@ -277,7 +275,7 @@ static void reconciler_thread_lets_no_group_wait_for_a_large_one(void **state)
 
 static void a_registry_is_current_only_once_its_large_groups_are_built(void **state)
 {
-    enum { LARGE = 10 };
+    constexpr int LARGE = 10;
     struct fixture *fixture = *state;
     struct rf_reader *reader = new_reader(fixture);
     fake_gossip_push_large(fixture->gossip, 1);
@@ -427,7 +425,7 @@ static void count_complaint(void *context, enum rf_log_level level, const char *
 static void reconciler_thread_without_memory_tries_again_when_it_says(void **state)
 {
     (void)state;
-    enum { EVENTS_COUNT = 60 };
+    constexpr int EVENTS_COUNT = 60;
     struct fixture fixture = {.gossip = fake_gossip_new()};
     const struct rf_log log = {.level_max = RF_LOG_ERROR, .write = count_complaint};
     assert_int_equal(rf_reconciler_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), SIZE_MAX, &log,
@@ -455,7 +453,7 @@ static void reconciler_thread_without_memory_tries_again_when_it_says(void **sta
 static void
 reconciler_thread_without_memory_for_a_member_asks_for_the_list_once_a_second(void **state)
 {
-    enum { EVENTS_COUNT = 60 };
+    constexpr int EVENTS_COUNT = 60;
     struct fixture *fixture = *state;
     struct rf_reader *reader = new_reader(fixture);
     start(fixture);

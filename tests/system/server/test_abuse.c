@@ -12,7 +12,8 @@
 
 #include "tests/support/test_server.h"
 
-enum { WINDOW = 256 /* requests in flight */, REQUEST_SIZE = RF_WIRE_HEADER_SIZE + 8 };
+constexpr int WINDOW = 256; /* requests in flight */
+constexpr int REQUEST_SIZE = RF_WIRE_HEADER_SIZE + 8;
 
 /* A client that keeps WINDOW pings in flight and checks every byte that comes back. */
 struct client {
@@ -113,7 +114,7 @@ static void join_clients(struct client *clients, int count)
 static void server_with_too_few_buffers_answers_everything(void **state)
 {
     (void)state;
-    enum { CLIENTS = 8 };
+    constexpr int CLIENTS = 8;
     server.config.io_buffers_count = 1;
     server.config.workers = 1;
     test_server_start(&server);
@@ -128,7 +129,8 @@ static void server_with_too_few_buffers_answers_everything(void **state)
 static void server_answers_one_request_beside_clients_with_256_in_flight(void **state)
 {
     (void)state;
-    enum { CLIENTS = 3, COUNT = 300 };
+    constexpr int CLIENTS = 3;
+    constexpr int COUNT = 300;
     server.config.workers = 1;
     test_server_start(&server);
     struct client clients[CLIENTS];
@@ -154,7 +156,7 @@ static void server_answers_one_request_beside_clients_with_256_in_flight(void **
 static void server_stop_in_mid_load_tears_no_reply(void **state)
 {
     (void)state;
-    enum { CLIENTS = 4 };
+    constexpr int CLIENTS = 4;
     test_server_start(&server);
     struct client clients[CLIENTS];
     start_clients(clients, CLIENTS, 0);

@@ -15,7 +15,8 @@
 #include "tests/support/test_server.h"
 #include "tests/support/time_limit.h"
 
-enum { BACKLOG_MAX = 1000 * 1000, TIMEOUT_MS = 10 * 1000 };
+constexpr int BACKLOG_MAX = 1000 * 1000;
+constexpr int TIMEOUT_MS = 10 * 1000;
 
 enum peer { PEER_STAYS, PEER_SENDS, PEER_CLOSES, PEER_RESETS, PEERS_COUNT };
 
@@ -154,7 +155,7 @@ static void end_of_a_peer_is_seen_after_pauses(void **state)
     pauses_briefly = false;
 }
 
-enum { SIGNALS_COUNT = 2000 };
+constexpr int SIGNALS_COUNT = 2000;
 static atomic_int handled_count;
 
 /* Sends a byte or wakes the engine as soon as the previous event is handled, and thus at about the
@@ -215,7 +216,7 @@ static bool is_running(pid_t process)
 
 static void timeout_counts_the_time_for_which_the_process_is_stopped(void **state)
 {
-    enum { SLEEP_MS = 3000 };
+    constexpr int SLEEP_MS = 3000;
     int started[2];
     assert_int_equal(pipe(started), 0);
     const pid_t child = fork();

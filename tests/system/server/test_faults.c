@@ -16,14 +16,12 @@
 #include "tests/support/test_server.h"
 #include "tests/system/server/faulty_kernel.h"
 
-enum {
-    SMALL_SIZE = RF_WIRE_HEADER_SIZE + 8,
-    LARGE_SIZE = RF_WIRE_HEADER_SIZE + RF_WIRE_PING_SIZE_MAX,
-    SMALL_WINDOW = 256,          /* small requests in flight */
-    SEND_BUFFER_SIZE = 8 * 1024, /* so that many sends find too little room */
-    RECEIVE_AT_ONCE = 16 * 1024,
-    STUCK_MS = 3, /* no room to send for so long: the server has paused */
-};
+constexpr int SMALL_SIZE = RF_WIRE_HEADER_SIZE + 8;
+constexpr int LARGE_SIZE = RF_WIRE_HEADER_SIZE + RF_WIRE_PING_SIZE_MAX;
+constexpr int SMALL_WINDOW = 256;          /* small requests in flight */
+constexpr int SEND_BUFFER_SIZE = 8 * 1024; /* so that many sends find too little room */
+constexpr int RECEIVE_AT_ONCE = 16 * 1024;
+constexpr int STUCK_MS = 3; /* no room to send for so long: the server has paused */
 
 static int prepare(void **state)
 {
@@ -90,7 +88,7 @@ struct conversation {
 /* Sends as much as there is room for. 1: there is more to send; 0: no; -1: the connection ended. */
 static int send_some(const struct client *client, struct conversation *talk, int fd)
 {
-    enum { BATCH_SIZE = 64 * SMALL_SIZE };
+    constexpr int BATCH_SIZE = 64 * SMALL_SIZE;
     while (talk->out.id - talk->in.id < client->window) {
         uint8_t batch[BATCH_SIZE];
         const uint8_t *data = talk->out.frame + talk->out.at;
@@ -193,7 +191,7 @@ static void *run_client(void *context)
  * connections they needed. */
 static uint32_t run_clients(void)
 {
-    enum { CLIENTS = 4 };
+    constexpr int CLIENTS = 4;
     struct client clients[CLIENTS];
     uint32_t connections = 0;
     for (int i = 0; i < CLIENTS; i++) {
@@ -258,7 +256,7 @@ static void run_with_faults(enum fault_operation operation, const int *errors, s
 
 /* All that an operation on a socket may be refused with; ECANCELED of io_uring. */
 static const int all_errors[] = {ECANCELED, ENOBUFS, EAGAIN, EINTR, ENOMEM, ECONNRESET};
-enum { ALL_COUNT = sizeof(all_errors) / sizeof(all_errors[0]) };
+constexpr int ALL_COUNT = sizeof(all_errors) / sizeof(all_errors[0]);
 
 static bool uses_feature(enum rf_engine_feature feature)
 {

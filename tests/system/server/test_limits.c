@@ -77,7 +77,7 @@ static void ask_for_members(int fd, uint32_t count)
 static void server_pauses_for_a_slow_reader_and_goes_on(void **state)
 {
     (void)state;
-    enum { COUNT = 400 };
+    constexpr int COUNT = 400;
     test_server_start(&server);
     int fd = test_try_connect(&server, 4096);
     assert_true(fd >= 0);
@@ -101,7 +101,8 @@ static void server_pauses_for_a_slow_reader_and_goes_on(void **state)
 static void server_waits_for_a_reader_that_takes_bytes_however_few(void **state)
 {
     (void)state;
-    enum { COUNT = 40, STALL_MS = 2000 };
+    constexpr int COUNT = 40;
+    constexpr int STALL_MS = 2000;
     server.config.stall_timeout_ms = STALL_MS;
     test_server_start(&server);
     int fd = test_try_connect(&server, 4096);
@@ -146,7 +147,7 @@ static bool first_counts(const struct rf_counter *counter, uint64_t value)
 static void server_refuses_connections_over_its_limit(void **state)
 {
     (void)state;
-    enum { LIMIT = 20 };
+    constexpr int LIMIT = 20;
     server.config.connections_max = LIMIT;
     server.config.workers = 1; /* then the limit is exact */
     test_server_start(&server);
@@ -187,7 +188,7 @@ static void server_refuses_connections_over_its_limit(void **state)
 static void server_closes_who_needs_buffers_beyond_their_limit(void **state)
 {
     (void)state;
-    enum { COUNT = 200 };
+    constexpr int COUNT = 200;
     server.config.buffers_size_max = 1; /* the least it can be: 8 MiB */
     server.config.workers = 1;
     test_server_start(&server);
@@ -211,7 +212,9 @@ static void server_closes_who_needs_buffers_beyond_their_limit(void **state)
 static void server_takes_short_buffers_from_requests_that_never_end(void **state)
 {
     (void)state;
-    enum { COUNT = 400, STALL_MS = 300, LOOK_MS = 1000 /* of the server, between two */ };
+    constexpr int COUNT = 400;
+    constexpr int STALL_MS = 300;
+    constexpr int LOOK_MS = 1000;       /* of the server, between two */
     server.config.buffers_size_max = 1; /* the least it can be: 8 MiB */
     server.config.stall_timeout_ms = STALL_MS;
     server.config.workers = 1;
@@ -254,8 +257,10 @@ static void server_takes_short_buffers_from_requests_that_never_end(void **state
 static void server_keeps_buffers_for_those_that_read(void **state)
 {
     (void)state;
-    enum { COUNT = 60, ASKED_SIZE = 16 * 1024 }; /* with two replies each: 8.5 MiB */
-    server.config.buffers_size_max = 1;          /* the least it can be: 8 MiB */
+    /* with two replies each: 8.5 MiB */
+    constexpr int COUNT = 60;
+    constexpr int ASKED_SIZE = 16 * 1024;
+    server.config.buffers_size_max = 1; /* the least it can be: 8 MiB */
     server.config.workers = 1;
     test_server_start(&server);
     int fds[COUNT];
@@ -289,7 +294,7 @@ static void server_keeps_buffers_for_those_that_read(void **state)
 static void server_closes_idle_connections_where_told_to(void **state)
 {
     (void)state;
-    enum { IDLE_MS = 1500 };
+    constexpr int IDLE_MS = 1500;
     server.config.idle_timeout_ms = IDLE_MS;
     test_server_start(&server);
     int fd = test_connect(&server);
@@ -352,7 +357,8 @@ static void receive_of_all(const int *fds, int count)
 static void server_that_was_stopped_closes_nobody_who_asked_meanwhile(void **state)
 {
     (void)state;
-    enum { COUNT = 700, IDLE_MS = 5000 };
+    constexpr int COUNT = 700;
+    constexpr int IDLE_MS = 5000;
     static int fds[COUNT];
     int port_pipe[2];
     int end_pipe[2];
@@ -472,7 +478,8 @@ static void server_sleeps_while_nobody_asks(void **state)
 /* In a child, whose limit of descriptors can be as low as the test wants. */
 static int run_out_of_descriptors(void)
 {
-    enum { EXTRA = 60, SPARE = 30 /* for the server itself, and some connections */ };
+    constexpr int EXTRA = 60;
+    constexpr int SPARE = 30; /* for the server itself, and some connections */
     int fds[EXTRA];
     for (int i = 0; i < EXTRA; i++) { /* the clients' sockets first: they are of this process too */
         fds[i] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);

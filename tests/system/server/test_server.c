@@ -57,7 +57,8 @@ static void *send_in_pieces(void *context)
 static void server_answers_thousands_of_pipelined_requests_in_order(void **state)
 {
     (void)state;
-    enum { COUNT = 20000, SIZE = COUNT * 64 };
+    constexpr int COUNT = 20000;
+    constexpr int SIZE = COUNT * 64;
     uint8_t *data = malloc(SIZE);
     uint8_t *payload = malloc(RF_WIRE_REPLY_SIZE_MAX);
     assert_non_null(data);
@@ -124,7 +125,7 @@ static void server_waits_for_requests_that_come_byte_by_byte(void **state)
 static void server_sends_a_reply_larger_than_its_buffers(void **state)
 {
     (void)state;
-    enum { SIZE = 64 * 1024 };
+    constexpr int SIZE = 64 * 1024;
     uint8_t *frame = malloc(SIZE);
     uint8_t *payload = malloc(RF_WIRE_REPLY_SIZE_MAX);
     struct rf_slice keys[RF_WIRE_KEYS_MAX];
@@ -157,7 +158,7 @@ static void server_sends_a_reply_larger_than_its_buffers(void **state)
 static void server_serves_many_connections_at_once(void **state)
 {
     (void)state;
-    enum { COUNT = 500 };
+    constexpr int COUNT = 500;
     int fds[COUNT];
     for (int i = 0; i < COUNT; i++) {
         fds[i] = test_connect(&server);

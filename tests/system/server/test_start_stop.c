@@ -29,7 +29,9 @@
 static void server_stop_answers_all_that_had_been_received(void **state)
 {
     (void)state;
-    enum { CONNECTIONS = 8, COUNT = 500 }; /* 38 KB each: the sockets hold all of it */
+    /* 38 KB each: the sockets hold all of it */
+    constexpr int CONNECTIONS = 8;
+    constexpr int COUNT = 500;
     int fds[CONNECTIONS];
     uint8_t frame[RF_WIRE_HEADER_SIZE + 64];
     uint8_t payload[64] = {};
@@ -86,7 +88,7 @@ static void *ask_until_closed(void *context)
 static void server_stop_under_load_ends_and_loses_no_reply(void **state)
 {
     (void)state;
-    enum { THREADS = 4 };
+    constexpr int THREADS = 4;
     static struct load loads[THREADS];
     static _Atomic(bool) is_stopping;
     pthread_t threads[THREADS];
@@ -115,7 +117,7 @@ static void server_stop_under_load_ends_and_loses_no_reply(void **state)
 static void server_stop_serves_who_waited_to_be_accepted(void **state)
 {
     (void)state;
-    enum { COUNT = 100 };
+    constexpr int COUNT = 100;
     int fds[COUNT];
     uint8_t frame[256];
     memcpy(frame, rf_wire_preface, RF_WIRE_PREFACE_SIZE);
@@ -258,7 +260,8 @@ static void server_that_cannot_start_whole_leaves_nothing_open(void **state)
 static void listeners_all_get_connections(void **state)
 {
     (void)state;
-    enum { LISTENERS = 3, COUNT = 200 };
+    constexpr int LISTENERS = 3;
+    constexpr int COUNT = 200;
     int fds[LISTENERS];
     int clients[COUNT];
     unsigned accepted[LISTENERS] = {};

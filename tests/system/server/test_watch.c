@@ -218,7 +218,8 @@ static uint64_t processor_ns(void)
 static void changes_that_come_close_together_are_told_together_to_many(void **state)
 {
     (void)state;
-    enum { CHANGES = 1000, CONNECTIONS = 16 };
+    constexpr int CHANGES = 1000;
+    constexpr int CONNECTIONS = 16;
     int fds[CONNECTIONS];
     for (int i = 0; i < CONNECTIONS; i++) {
         fds[i] = test_connect(&server);
@@ -250,7 +251,8 @@ static void changes_that_come_close_together_are_told_together_to_many(void **st
 static void watches_and_requests_share_a_connection(void **state)
 {
     (void)state;
-    enum { ROUNDS = 200, PIPELINED = 20 };
+    constexpr int ROUNDS = 200;
+    constexpr int PIPELINED = 20;
     const char *const groups[] = {"web", "web", "gone", "nobody"};
     bool is_told[4] = {false, false, false, false};
     uint64_t seen = 0;
@@ -307,7 +309,9 @@ static void watches_and_requests_share_a_connection(void **state)
 static void watcher_that_asks_without_a_pause_is_told(void **state)
 {
     (void)state;
-    enum { AHEAD = 200, CHANGES = 3, REPLIES_MAX = 20000 };
+    constexpr int AHEAD = 200;
+    constexpr int CHANGES = 3;
+    constexpr int REPLIES_MAX = 20000;
     const struct rf_slice none = RF_SLICE("");
     uint8_t ask[64];
     size_t ask_size = rf_wire_members_request_encode(ask, sizeof(ask), 7, rf_slice("big", 3), none);
@@ -364,7 +368,8 @@ static void change_big(uint32_t replicas)
 static void slow_reader_is_told_the_latest_and_costs_little(void **state)
 {
     (void)state;
-    enum { WATCHES = 100, ROUNDS = 20 };
+    constexpr int WATCHES = 100;
+    constexpr int ROUNDS = 20;
     bool is_latest[WATCHES] = {false};
     int fd = test_try_connect(&server, 4096);
     assert_true(fd >= 0);
@@ -398,7 +403,7 @@ static void slow_reader_is_told_the_latest_and_costs_little(void **state)
 static void many_watchers_are_all_told_from_one_page(void **state)
 {
     (void)state;
-    enum { WATCHERS = 1000 };
+    constexpr int WATCHERS = 1000;
     static int fds[WATCHERS];
     struct rlimit limit;
     getrlimit(RLIMIT_NOFILE, &limit); /* both ends are this process's */
@@ -488,7 +493,7 @@ static void watch_ends_when_the_client_ends_its_half(void **state)
 static void watch_gets_its_first_update_though_the_client_has_ended_its_half(void **state)
 {
     (void)state;
-    enum { CLIENTS_COUNT = 200 };
+    constexpr int CLIENTS_COUNT = 200;
     static const char *const groups[] = {"web", "nobody"};
     unsigned missing_count = 0;
     for (unsigned i = 0; i < CLIENTS_COUNT; i++) {
@@ -513,7 +518,7 @@ static void watch_gets_its_first_update_though_the_client_has_ended_its_half(voi
 static void server_stop_ends_watches_in_good_order(void **state)
 {
     (void)state;
-    enum { WATCHERS = 20 };
+    constexpr int WATCHERS = 20;
     int fds[WATCHERS];
     for (int i = 0; i < WATCHERS; i++) {
         fds[i] = connect_watch(i % 2 == 0 ? "web" : "nobody", 0, 0);

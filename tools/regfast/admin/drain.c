@@ -11,11 +11,10 @@
 #include "core/value/meta.h"
 #include "tools/regfast/query/api.h"
 
-enum {
-    POLL_MS = 200,
-    PROBLEM_SIZE = 256,
-    STATUS_AGE_MS = 2000, /* a member's status may be this old: it changes at most once a second */
-};
+constexpr int POLL_MS = 200;
+constexpr int PROBLEM_SIZE = 256;
+/* a member's status may be this old: it changes at most once a second */
+constexpr int STATUS_AGE_MS = 2000;
 
 static void print_drains(const json_t *drains)
 {

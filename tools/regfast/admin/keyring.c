@@ -43,7 +43,7 @@ static int run(const struct cli_options *options, const char *operation, const c
 
 static int run_with_input(const struct cli_options *options, const char *operation)
 {
-    enum { LINE_SIZE_MAX = 128 };
+    constexpr int LINE_SIZE_MAX = 128;
     char line[LINE_SIZE_MAX + RF_LINE_EXTRA_SIZE];
     struct rf_lines lines = {.file = stdin, .text = line, .size_max = LINE_SIZE_MAX};
     struct rf_error err;

@@ -15,7 +15,7 @@
 #include "gossip/envelope/keyring.h"
 #include "tools/regfast/admin/keyring_api.h"
 
-enum { STEPS_COUNT = 3 };
+constexpr int STEPS_COUNT = 3;
 
 #define FINGERPRINT(key) rf_key_fingerprint((key), (char[RF_KEY_FINGERPRINT_SIZE]){""})
 

@@ -20,12 +20,10 @@
 #include "core/os/resolver.h"
 #include "tools/regfast/cluster/checks.h"
 
-enum {
-    TARGETS_MAX = 100000,
-    THREADS_MAX = 256,
-    FDS_PER_THREAD = 4,      /* enough for the resolver, and leaves some for the registries */
-    TIMEOUTS_PER_ROUND = 10, /* no attempt starts after this many times -timeout */
-};
+constexpr int TARGETS_MAX = 100000;
+constexpr int THREADS_MAX = 256;
+constexpr int FDS_PER_THREAD = 4; /* enough for the resolver, and leaves some for the registries */
+constexpr int TIMEOUTS_PER_ROUND = 10; /* no attempt starts after this many times -timeout */
 
 /* It owns its strings. Members with the same address share the attempt of the first one. */
 struct cli_target {

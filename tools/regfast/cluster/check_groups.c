@@ -16,18 +16,18 @@
 #include "tools/regfast/query/listing.h"
 #include "tools/regfast/ring/group.h"
 
-enum {
-    /* These bound the time and the memory of a round. */
-    GROUPS_MAX = 1000, /* for each of: with differences, with members out of the ring, the others */
-    FINDINGS_PER_TOPIC_MAX = 16,
-    RING_POINTS_MAX = 4 * 1024 * 1024, /* of a group whose ring is built here */
+/* These bound the time and the memory of a round. */
+/* for each of: with differences, with members out of the ring, the others */
+constexpr int GROUPS_MAX = 1000;
+constexpr int FINDINGS_PER_TOPIC_MAX = 16;
+constexpr int RING_POINTS_MAX = 4 * 1024 * 1024; /* of a group whose ring is built here */
 
-    DRAIN_S_MAX = 24 * 3600,
-    SHARE_FACTOR_MAX = 2,        /* between a member's share and what its weight asks for */
-    ZONE_LOAD_PERCENT_MAX = 150, /* of the mean, if all zones get the same traffic */
-    WEIGHT_FACTOR_MAX = 10,      /* between the largest weight and the median */
-    POINTS_LIKELY_MIN = 10, /* in v2 and crc32, a smaller weight was probably meant as a factor */
-};
+constexpr int DRAIN_S_MAX = 24 * 3600;
+constexpr int SHARE_FACTOR_MAX = 2; /* between a member's share and what its weight asks for */
+constexpr int ZONE_LOAD_PERCENT_MAX = 150; /* of the mean, if all zones get the same traffic */
+constexpr int WEIGHT_FACTOR_MAX = 10;      /* between the largest weight and the median */
+/* in v2 and crc32, a smaller weight was probably meant as a factor */
+constexpr int POINTS_LIKELY_MIN = 10;
 
 struct scan {
     const struct cli_cluster *cluster;

@@ -12,13 +12,11 @@
 #include "tools/regfast/query/listing.h"
 #include "tools/regfast/query/load.h"
 
-enum {
-    LOAD_PERCENT_MAX = 140, /* of a member's fair load; rebalancing ends far below it */
-    LOAD_PERCENT_MIN = 25,
-    DIFFERENCE_MIN = 30,      /* cost per minute; a smaller one may be chance */
-    WARNING_EXCESS_MIN = 600, /* a smaller excess is only a notice */
-    PINS_REPORTED_MAX = 100,
-};
+constexpr int LOAD_PERCENT_MAX = 140; /* of a member's fair load; rebalancing ends far below it */
+constexpr int LOAD_PERCENT_MIN = 25;
+constexpr int DIFFERENCE_MIN = 30;      /* cost per minute; a smaller one may be chance */
+constexpr int WARNING_EXCESS_MIN = 600; /* a smaller excess is only a notice */
+constexpr int PINS_REPORTED_MAX = 100;
 
 /* The mean weight of the members whose weights no operator has set, or else the largest weight. */
 static uint32_t usual_weight(const struct regfast_member_list *list)

@@ -16,12 +16,10 @@
 #include "core/value/source.h"
 #include "tools/regfast/cluster/checks.h"
 
-enum {
-    DAY_S = 24 * 3600,
-    CLOCK_SKEW_MS_MAX = 5000,
-    USED_PERCENT_MAX = 80,
-    PROBES_WITHOUT_UDP_MIN = 3, /* fewer can be packet loss, or one member's firewall */
-};
+constexpr int DAY_S = 24 * 3600;
+constexpr int CLOCK_SKEW_MS_MAX = 5000;
+constexpr int USED_PERCENT_MAX = 80;
+constexpr int PROBES_WITHOUT_UDP_MIN = 3; /* fewer can be packet loss, or one member's firewall */
 
 #define RESTART "systemctl restart regfast"
 #define RELOAD "systemctl reload regfast"
@@ -474,7 +472,7 @@ static void check_host_probes(const struct round *round, const struct cli_regist
 
 static void check_quotas(const struct round *round, const struct cli_registry *registry)
 {
-    enum { RECENT_S = 300 };
+    constexpr int RECENT_S = 300;
     const char *error = rf_cli_info_text(registry, "last_over_quota");
     const uint64_t age_s = rf_cli_info_number(registry, "over_quota_age_s");
     if (error == nullptr || age_s >= RECENT_S) {
@@ -564,7 +562,7 @@ static void check_descriptors(const struct round *round, const struct cli_regist
 
 static void check_memory(const struct round *round, const struct cli_registry *registry)
 {
-    enum { RECENT_S = 3600 };
+    constexpr int RECENT_S = 3600;
     const uint64_t age_s = rf_cli_info_number(registry, "memory_shortage_age_s");
     if (rf_cli_info_number(registry, "memory_shortages") > 0 && age_s < RECENT_S) {
         report(round, registry, CLI_WARNING, CLI_CHECK_MEMORY,
@@ -578,7 +576,7 @@ static void check_memory(const struct round *round, const struct cli_registry *r
 
 static void check_ring_memory(const struct round *round, const struct cli_registry *registry)
 {
-    enum { RECENT_S = 300 };
+    constexpr int RECENT_S = 300;
     const uint64_t count = rf_cli_info_number(registry, "ring_rebuilds");
     const uint64_t age_s = rf_cli_info_number(registry, "ring_rebuild_age_s");
     if (count == 0 || age_s >= RECENT_S) {

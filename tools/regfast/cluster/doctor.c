@@ -10,7 +10,7 @@
 #include "core/base/clock.h"
 #include "tools/regfast/cluster/checks.h"
 
-enum { ROUND_INTERVAL_MS = 500 };
+constexpr int ROUND_INTERVAL_MS = 500;
 
 struct doctor {
     struct cli_cluster cluster;

@@ -8,10 +8,8 @@
 #include "core/encoding/address.h"
 #include "tools/common/terminal.h"
 
-enum {
-    PRINTED_PER_CHECK_MAX = 10,
-    INDENT = 10, /* the width of the severity's column */
-};
+constexpr int PRINTED_PER_CHECK_MAX = 10;
+constexpr int INDENT = 10; /* the width of the severity's column */
 
 static const char *const severity_names[] = {"critical", "warning", "notice"};
 

@@ -9,7 +9,8 @@
 #include "tools/regfast/cluster/registries.h"
 #include "tools/regfast/query/api.h"
 
-enum { KEYS_MAX = 20 }; /* as in each registry's list; further ones would have partial counts */
+/* as in each registry's list; further ones would have partial counts */
+constexpr int KEYS_MAX = 20;
 
 struct source {
     struct cli_api api;

@@ -10,7 +10,8 @@
 #include "tools/regfast/query/handover.h"
 
 /* A narrower terminal does not get ADDR and STATE. */
-enum { WIDE_WIDTH_MIN = 110, NARROW_COLUMNS_COUNT = 4 };
+constexpr int WIDE_WIDTH_MIN = 110;
+constexpr int NARROW_COLUMNS_COUNT = 4;
 
 struct fetch {
     char path[CLI_PATH_SIZE];

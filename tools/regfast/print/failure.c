@@ -10,11 +10,9 @@
 #include "tools/regfast/print/gossip_port.h"
 #include "tools/regfast/print/sentence.h"
 
-enum {
-    GROUPS_NAMED_MAX = 5, /* a longer list does not help */
-    NAMES_SIZE = 256,
-    ADDRESS_SIZE = RF_HOST_SIZE_MAX + 16, /* HOST:PORT */
-};
+constexpr int GROUPS_NAMED_MAX = 5; /* a longer list does not help */
+constexpr int NAMES_SIZE = 256;
+constexpr int ADDRESS_SIZE = RF_HOST_SIZE_MAX + 16; /* HOST:PORT */
 
 /* ---- no such group ---- */
 

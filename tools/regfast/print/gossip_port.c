@@ -12,14 +12,12 @@
 
 #include "core/os/connect.h"
 
-enum {
-    CONNECT_MS = 100,
-    ANSWER_MS = 200,
-    /* Message types, as numbered in hashicorp/memberlist net.go. */
-    MESSAGE_ACK = 2,
-    MESSAGE_COMPRESSED = 9,
-    MESSAGE_ENCRYPTED = 10, /* followed by a 4-byte length whose first byte is 0 */
-};
+constexpr int CONNECT_MS = 100;
+constexpr int ANSWER_MS = 200;
+/* Message types, as numbered in hashicorp/memberlist net.go. */
+constexpr int MESSAGE_ACK = 2;
+constexpr int MESSAGE_COMPRESSED = 9;
+constexpr int MESSAGE_ENCRYPTED = 10; /* followed by a 4-byte length whose first byte is 0 */
 
 /* A ping (type 0) for any node name: {"SeqNo": 1, "Node": ""} in MessagePack. */
 static const char ping[] = "\x00\x82\xa5SeqNo\x01\xa4Node\xa0";

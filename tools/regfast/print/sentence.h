@@ -6,7 +6,7 @@
 
 #include "core/base/error.h"
 
-enum { CLI_TEXT_SIZE = 2304 }; /* a sentence with two quoted names of the maximum size */
+constexpr int CLI_TEXT_SIZE = 2304; /* a sentence with two quoted names of the maximum size */
 
 /* Formats into a buffer that lives until the end of the enclosing block. Truncates. */
 #define CLI_TEXT(...) rf_cli_text((char[CLI_TEXT_SIZE]){""}, __VA_ARGS__)

@@ -13,7 +13,7 @@
 #include "core/base/clock.h"
 #include "net/outbound/http.h"
 
-enum { RETRY_MS = 10 };
+constexpr int RETRY_MS = 10;
 
 int rf_cli_escape(const char *what, const char *name, char ret_text[CLI_ESCAPED_SIZE])
 {

@@ -8,7 +8,8 @@
 #include "core/value/member.h"
 #include "tools/regfast/program.h"
 
-enum { CLI_ESCAPED_SIZE = 3 * RF_NAME_SIZE_MAX + 1, CLI_PATH_SIZE = 2 * CLI_ESCAPED_SIZE + 64 };
+constexpr int CLI_ESCAPED_SIZE = 3 * RF_NAME_SIZE_MAX + 1;
+constexpr int CLI_PATH_SIZE = 2 * CLI_ESCAPED_SIZE + 64;
 
 /* One registry: its client port, or its admin socket. */
 struct cli_api {

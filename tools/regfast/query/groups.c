@@ -15,7 +15,7 @@
 #include "tools/regfast/query/handover.h"
 #include "tools/regfast/query/listing.h"
 
-enum { OVERVIEW_ROWS_MAX = 40 }; /* on a terminal, a longer overview shows only the problems */
+constexpr int OVERVIEW_ROWS_MAX = 40; /* on a terminal, a longer overview shows only the problems */
 
 /* In the order in which groups are printed. */
 enum severity { SEVERITY_DOWN, SEVERITY_UNHEALTHY, SEVERITY_FAILED, SEVERITY_NONE };

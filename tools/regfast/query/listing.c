@@ -8,7 +8,7 @@
 #include "core/value/meta.h"
 #include "tools/common/terminal.h"
 
-enum { RUNNING_SHOWN_MAX = 20 }; /* of one rank, so that the first rows stay on the screen */
+constexpr int RUNNING_SHOWN_MAX = 20; /* of one rank, so that the first rows stay on the screen */
 
 enum cli_rank rf_cli_rank(const struct regfast_member *member)
 {

@@ -16,7 +16,7 @@ enum cli_rank {
     CLI_RANK_LEFT,
 };
 
-enum { CLI_RANKS_COUNT = CLI_RANK_LEFT + 1 };
+constexpr int CLI_RANKS_COUNT = CLI_RANK_LEFT + 1;
 
 /* Of the members that match the filter. */
 struct cli_counts {

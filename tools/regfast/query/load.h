@@ -8,7 +8,8 @@
 #include "tools/regfast/program.h"
 
 /* The first CLI_REPORT_COLUMNS of these need no metadata. */
-enum { CLI_REPORT_COLUMNS = 2, CLI_LOAD_COLUMNS = 4 };
+constexpr int CLI_REPORT_COLUMNS = 2;
+constexpr int CLI_LOAD_COLUMNS = 4;
 extern const struct rf_column rf_cli_load_columns[CLI_LOAD_COLUMNS];
 
 /* An operator lowers a weight to even out the load, which does not lower what the member can bear.

@@ -18,7 +18,7 @@
 #include "tools/regfast/ring/group.h"
 #include "tools/regfast/ring/servers.h"
 
-enum { BATCH_MAX = 4096 }; /* keys; enough for several requests */
+constexpr int BATCH_MAX = 4096; /* keys; enough for several requests */
 
 static const struct rf_column columns[] = {{"KEY", RF_TEXT},
                                            {"MEMBER", RF_TEXT},

@@ -27,7 +27,8 @@ static const struct rf_column columns[] = {
     {"REASON", RF_MESSAGE}, {"META", RF_TEXT}};
 
 /* A narrower terminal does not get the last two columns. */
-enum { WIDE_WIDTH_MIN = 100, NARROW_COLUMNS_COUNT = 8 };
+constexpr int WIDE_WIDTH_MIN = 100;
+constexpr int NARROW_COLUMNS_COUNT = 8;
 
 struct watcher {
     const struct cli_options *options;

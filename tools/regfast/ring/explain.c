@@ -18,10 +18,8 @@
 #include "tools/regfast/query/handover.h"
 #include "tools/regfast/ring/group.h"
 
-enum {
-    OWNERS_MAX = 5,   /* the owner and its successors */
-    ATTEMPTS_MAX = 5, /* to get members and owners from the same version */
-};
+constexpr int OWNERS_MAX = 5;   /* the owner and its successors */
+constexpr int ATTEMPTS_MAX = 5; /* to get members and owners from the same version */
 
 struct explanation {
     struct cli_ring ring;

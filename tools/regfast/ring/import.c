@@ -18,13 +18,11 @@
 #include "tools/regfast/program.h"
 #include "tools/regfast/ring/servers.h"
 
-enum {
-    /* A wrong placement agrees on 50 keys of two equal servers with a probability of 2^-50. */
-    KEYS_MIN = 50,
-    /* With unequal weights, only the keys of the light servers tell the placements apart. */
-    SERVER_KEYS_MIN = 5,
-    LINE_SIZE_MAX = REGFAST_KEY_SIZE_MAX + 4096,
-};
+/* A wrong placement agrees on 50 keys of two equal servers with a probability of 2^-50. */
+constexpr int KEYS_MIN = 50;
+/* With unequal weights, only the keys of the light servers tell the placements apart. */
+constexpr int SERVER_KEYS_MIN = 5;
+constexpr int LINE_SIZE_MAX = REGFAST_KEY_SIZE_MAX + 4096;
 
 struct sample_key {
     struct rf_map_key map_key;

@@ -7,7 +7,7 @@
 #include "core/catalog/weighted.h"
 #include "core/value/member.h"
 
-enum { CLI_PORT_KEY_SIZE = RF_NAME_SIZE_MAX + sizeof(":65535") };
+constexpr int CLI_PORT_KEY_SIZE = RF_NAME_SIZE_MAX + sizeof(":65535");
 
 struct cli_servers {
     struct rf_placement_spec spec;

@@ -15,7 +15,7 @@
 #include "tools/regfast/query/load.h"
 #include "tools/regfast/ring/group.h"
 
-enum { ROWS_SHOWN_MAX = 10 /* in each table, without -all */ };
+constexpr int ROWS_SHOWN_MAX = 10; /* in each table, without -all */
 
 /* A member before and after. */
 struct row {

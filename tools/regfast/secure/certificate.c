@@ -13,10 +13,8 @@
 #include "core/encoding/address.h"
 #include "core/security/secure_dir.h"
 
-enum {
-    BACKDATE_S = 3600, /* for clients whose clock is behind */
-    SERIAL_BITS = 127, /* RFC 5280 wants a positive number */
-};
+constexpr int BACKDATE_S = 3600; /* for clients whose clock is behind */
+constexpr int SERIAL_BITS = 127; /* RFC 5280 wants a positive number */
 
 struct extension {
     int nid; /* 0 ends a list */

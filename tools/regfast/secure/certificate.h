@@ -10,7 +10,7 @@
 
 #include "core/base/error.h"
 
-enum { RF_CA_DAYS = 3650 };
+constexpr int RF_CA_DAYS = 3650;
 
 /* Either field may be NULL. */
 struct rf_credential {

@@ -19,7 +19,9 @@
 #define RF_DIR_KEY RF_DIR_REGISTRY "/" RF_SECURE_KEY
 #define RF_DIR_TOKENS RF_DIR_REGISTRY "/" RF_SECURE_TOKENS
 
-enum { RF_MODE_SECRET = 0600, RF_MODE_PUBLIC = 0644, RF_MODE_REPLACE = 0 };
+constexpr int RF_MODE_SECRET = 0600;
+constexpr int RF_MODE_PUBLIC = 0644;
+constexpr int RF_MODE_REPLACE = 0;
 
 /* Returns `ret_path`. `dir` has been accepted by rf_directory_lock. */
 const char *rf_directory_path(const char *dir, const char *name, char ret_path[PATH_MAX]);

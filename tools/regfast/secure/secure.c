@@ -20,7 +20,9 @@
 
 #define DISTRIBUTE "to every registry, and reload each (SIGHUP)"
 
-enum { DAYS_DEFAULT = 365, GOSSIP_KEY_SIZE = 32, DATE_SIZE = sizeof("2000-01-01") };
+constexpr int DAYS_DEFAULT = 365;
+constexpr int GOSSIP_KEY_SIZE = 32;
+constexpr int DATE_SIZE = sizeof("2000-01-01");
 
 static const char tokens_head[] = "# One token per line: NAME sha256:HASH GRANT...\n"
                                   "# See regfast secure -help. SIGHUP reloads this file.\n";
@@ -62,7 +64,7 @@ static const char *const init_files[] = {
     RF_DIR_CA_KEY, RF_SECURE_CA,  RF_DIR_REGISTRY "/" RF_SECURE_CA,     RF_DIR_KEY,
     RF_DIR_CERT,   RF_DIR_TOKENS, RF_DIR_REGISTRY "/" RF_SECURE_KEYRING};
 
-enum { INIT_FILES_COUNT = sizeof(init_files) / sizeof(init_files[0]) };
+constexpr int INIT_FILES_COUNT = sizeof(init_files) / sizeof(init_files[0]);
 
 static int make_directory(const char *path, mode_t mode, struct rf_error *err)
 {

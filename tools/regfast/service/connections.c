@@ -13,24 +13,20 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-enum {
-    CONNECT_TIMEOUT_MS = 250,
-    PROBE_AGE_MS_MAX = 500, /* A probe sends nothing, and closes within this time. */
-    DATAGRAM_SIZE = 32 * 1024,
-};
+constexpr int CONNECT_TIMEOUT_MS = 250;
+constexpr int PROBE_AGE_MS_MAX = 500; /* A probe sends nothing, and closes within this time. */
+constexpr int DATAGRAM_SIZE = 32 * 1024;
 
 /* The bits of the TCP states. netinet/tcp.h names the states, but conflicts with linux/tcp.h. */
-enum {
-    ESTABLISHED = 1 << 1,
-    FIN_WAIT1 = 1 << 4,
-    CLOSE_WAIT = 1 << 8,
-    LAST_ACK = 1 << 9,
-    LISTEN = 1 << 10,
-    CLOSING = 1 << 11,
-    ALL_STATES = (1 << 12) - 1,
-    /* In these states the client has not yet acknowledged the end of the server's data. */
-    UNFINISHED = ESTABLISHED | CLOSE_WAIT | FIN_WAIT1 | LAST_ACK | CLOSING,
-};
+constexpr int ESTABLISHED = 1 << 1;
+constexpr int FIN_WAIT1 = 1 << 4;
+constexpr int CLOSE_WAIT = 1 << 8;
+constexpr int LAST_ACK = 1 << 9;
+constexpr int LISTEN = 1 << 10;
+constexpr int CLOSING = 1 << 11;
+constexpr int ALL_STATES = (1 << 12) - 1;
+/* In these states the client has not yet acknowledged the end of the server's data. */
+constexpr int UNFINISHED = ESTABLISHED | CLOSE_WAIT | FIN_WAIT1 | LAST_ACK | CLOSING;
 
 struct search {
     const struct cli_port *port;

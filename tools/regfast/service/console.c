@@ -13,7 +13,8 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
-enum { PRINT_TIMEOUT_MS = 500, LINE_SIZE = 1024 };
+constexpr int PRINT_TIMEOUT_MS = 500;
+constexpr int LINE_SIZE = 1024;
 
 /* A copy, because the library's threads may outlive a command. */
 static struct cli_console open_console;

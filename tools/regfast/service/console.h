@@ -11,11 +11,9 @@
 
 #include "tools/common/async_log.h"
 
-enum {
-    CLI_WAIT_FDS_MAX = 3,
-    /* timeout(1) signals a program and then its process group. Count that as one request. */
-    CLI_SAME_SIGNAL_MS = 50,
-};
+constexpr int CLI_WAIT_FDS_MAX = 3;
+/* timeout(1) signals a program and then its process group. Count that as one request. */
+constexpr int CLI_SAME_SIGNAL_MS = 50;
 
 /* Lives until the process exits. */
 struct cli_console {

@@ -8,7 +8,7 @@
 #include "core/base/duration.h"
 #include "tools/regfast/service/connections.h"
 
-enum { SAMPLE_INTERVAL_MS = 100 };
+constexpr int SAMPLE_INTERVAL_MS = 100;
 
 int rf_cli_drain_check_usage(const struct cli_options *options, struct rf_error *err)
 {

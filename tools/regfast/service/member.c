@@ -10,7 +10,7 @@
 #include "client/c/connection/credentials.h"
 #include "core/base/clock.h"
 
-enum { JOIN_POLL_MS = 100 }; /* bounds the delay in noticing the join */
+constexpr int JOIN_POLL_MS = 100; /* bounds the delay in noticing the join */
 
 static void print_joined(const struct cli_member *member)
 {

@@ -11,7 +11,8 @@
 #include "core/os/server_address.h"
 #include "tools/regfast/program.h"
 
-enum { PROBE_MS = 250, REGISTRIES_MAX = 64 /* as in regfast.h */ };
+constexpr int PROBE_MS = 250;
+constexpr int REGISTRIES_MAX = 64; /* as in regfast.h */
 
 static struct rf_address own_address(const char *host, const char *registries)
 {

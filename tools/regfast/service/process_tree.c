@@ -10,7 +10,8 @@
 
 #include "tools/regfast/service/subreaper.h"
 
-enum { EXIT_CANNOT_RUN = 126, EXIT_SIGNAL = 128 };
+constexpr int EXIT_CANNOT_RUN = 126;
+constexpr int EXIT_SIGNAL = 128;
 
 static struct cli_exit exit_by_signal(int signal_number)
 {

@@ -14,7 +14,8 @@
 
 #include "tools/regfast/service/systemd.h"
 
-enum { CLI_EXIT_TEXT_SIZE = 64, CLI_EXIT_NOT_FOUND = 127 /* as in a shell */ };
+constexpr int CLI_EXIT_TEXT_SIZE = 64;
+constexpr int CLI_EXIT_NOT_FOUND = 127; /* as in a shell */
 
 struct cli_exit {
     int exit_code; /* as in a shell: 128 + N after signal N, 127 not found, 126 cannot execute */

@@ -9,7 +9,7 @@
 #include "tools/regfast/service/member.h"
 
 /* Serf allows up to 5 s for each of its two leave broadcasts, and 1 s for propagation. */
-enum { LEAVE_TIMEOUT_MS = 12 * 1000 };
+constexpr int LEAVE_TIMEOUT_MS = 12 * 1000;
 
 static int check_required(const struct cli_options *options)
 {

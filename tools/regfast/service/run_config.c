@@ -10,7 +10,7 @@
 #include "core/base/text.h"
 #include "tools/regfast/service/drain.h"
 
-enum { DRAIN_MS = 2000 }; /* twice the time that clients need to see a change */
+constexpr int DRAIN_MS = 2000; /* twice the time that clients need to see a change */
 
 static int check_usage(const struct cli_options *options, struct rf_error *err)
 {

@@ -10,10 +10,9 @@
 
 #include "core/base/clock.h"
 
-enum {
-    CHILDREN_TEXT_SIZE = 4096, /* about 500 children; the next round of killing reaches the rest */
-    KILL_AGAIN_MS = 50,        /* there is no signal for a new orphan */
-};
+/* about 500 children; the next round of killing reaches the rest */
+constexpr int CHILDREN_TEXT_SIZE = 4096;
+constexpr int KILL_AGAIN_MS = 50; /* there is no signal for a new orphan */
 
 struct subreaper {
     int report_fd;

@@ -14,12 +14,10 @@
 #include "core/base/alloc.h"
 #include "tools/common/options.h"
 
-enum {
-    FIRST_SOCKET_FD = 3,
-    MESSAGE_SIZE_MAX = 4096, /* as in systemd */
-    MESSAGE_FDS_MAX = 253,   /* as in Linux */
-    ANCESTORS_MAX = 64,
-};
+constexpr int FIRST_SOCKET_FD = 3;
+constexpr int MESSAGE_SIZE_MAX = 4096; /* as in systemd */
+constexpr int MESSAGE_FDS_MAX = 253;   /* as in Linux */
+constexpr int ANCESTORS_MAX = 64;
 
 /* ---- the environment ---- */
 

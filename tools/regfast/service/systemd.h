@@ -13,7 +13,7 @@
 
 #include "core/base/error.h"
 
-enum { CLI_SYSTEMD_VARIABLE_SIZE = 32 };
+constexpr int CLI_SYSTEMD_VARIABLE_SIZE = 32;
 
 /* Contains pointers into itself: do not copy. Lives until the process exits. */
 struct cli_systemd {

@@ -13,7 +13,7 @@
 #include "core/os/file.h"
 #include "tools/common/options.h"
 
-enum { MESSAGE_SIZE = 512 };
+constexpr int MESSAGE_SIZE = 512;
 
 static void log_failure(const struct rf_notify *notify, int code)
 {

@@ -9,7 +9,8 @@
 
 #include "core/encoding/address.h"
 
-enum { FIRST_FD = 3, NAME_SIZE = 64 };
+constexpr int FIRST_FD = 3;
+constexpr int NAME_SIZE = 64;
 
 /* The descriptor that systemd has passed as "NAME-INDEX", or -1. */
 static int find(const char *name, unsigned index)

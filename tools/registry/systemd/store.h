@@ -9,7 +9,7 @@
 
 #include "tools/registry/systemd/notify.h"
 
-enum { RF_STORE_SOCKETS_MAX = 256 }; /* per name */
+constexpr int RF_STORE_SOCKETS_MAX = 256; /* per name */
 
 struct rf_stored {
     const char *name;

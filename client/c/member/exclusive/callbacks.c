@@ -11,12 +11,10 @@
 #include "client/c/member/exclusive/keys.h"
 #include "client/c/member/exclusive/private.h"
 
-enum {
-    LINES_MAX = 4096, /* At most so many lines of the log wait for the application. */
-    WARNING_PERIOD_S = 10,
-    WARNING_SIZE = 512,
-    CLEANUP_RETRY_MS = 1000,
-};
+constexpr int LINES_MAX = 4096; /* At most so many lines of the log wait for the application. */
+constexpr int WARNING_PERIOD_S = 10;
+constexpr int WARNING_SIZE = 512;
+constexpr int CLEANUP_RETRY_MS = 1000;
 
 void rf_abort_signal_raise(struct rf_abort_signal *signal)
 {

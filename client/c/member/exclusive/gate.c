@@ -9,7 +9,7 @@
 #include "core/base/random.h"
 #include "core/base/thread.h"
 
-enum { INDEX_SLOTS = 2 * RF_USED_MAX };
+constexpr int INDEX_SLOTS = 2 * RF_USED_MAX;
 
 struct regfast_permit {
     struct rf_list_link link;

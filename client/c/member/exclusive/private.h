@@ -13,7 +13,7 @@
 #include "core/base/clock.h"
 #include "core/base/log.h"
 
-enum { RF_SECRET_SIZE_MAX = 1024 };
+constexpr int RF_SECRET_SIZE_MAX = 1024;
 
 /* Each warning has its own rate limit. */
 enum rf_warning {

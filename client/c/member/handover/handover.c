@@ -14,12 +14,10 @@
 #include "core/base/text.h"
 #include "core/base/thread.h"
 
-enum {
-    RETRY_MS = 200, /* after a failed transfer */
-    /* An update of the copy ends a wait at once. These limit the delay of anything else. */
-    BUSY_WAIT_MS = 10,
-    IDLE_WAIT_MS = 200,
-};
+constexpr int RETRY_MS = 200; /* after a failed transfer */
+/* An update of the copy ends a wait at once. These limit the delay of anything else. */
+constexpr int BUSY_WAIT_MS = 10;
+constexpr int IDLE_WAIT_MS = 200;
 
 struct rf_handover {
     char id[RF_NAME_SIZE_MAX + 1];

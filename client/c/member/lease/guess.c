@@ -8,11 +8,9 @@
 #include "core/base/clock.h"
 #include "core/os/own_address.h"
 
-enum {
-    UPDATE_MS_MIN = 100,
-    UPDATE_MS_MAX = 1000,
-    EARLY_UPDATES = 5, /* the list of registries arrives after the first request */
-};
+constexpr int UPDATE_MS_MIN = 100;
+constexpr int UPDATE_MS_MAX = 1000;
+constexpr int EARLY_UPDATES = 5; /* the list of registries arrives after the first request */
 
 /*
  * Whether the host still has this address, which is then the source of the route to itself. bind

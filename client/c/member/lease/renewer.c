@@ -19,23 +19,24 @@
 #include "core/os/file.h"
 #include "core/value/meta.h"
 
-enum {
-    RENEWALS_PER_TTL = 3,
-    /* The longest time between renewals, so that a silent registry is noticed soon at any TTL. */
-    RENEWAL_MS_MAX = 5000,
+constexpr int RENEWALS_PER_TTL = 3;
+/* The longest time between renewals, so that a silent registry is noticed soon at any TTL. */
+constexpr int RENEWAL_MS_MAX = 5000;
 
-    /* The longest time between two attempts of a round. A reply takes up to 500 ms and a round
-     * trip. */
-    STAGGER_MS_MAX = 1000,
+/* The longest time between two attempts of a round. A reply takes up to 500 ms and a round
+ * trip. */
+constexpr int STAGGER_MS_MAX = 1000;
 
-    STAGGER_MS_UNLIKELY = 50,  /* that time after an attempt at an unproven or gone registry */
-    ATTEMPT_TIMEOUT_MS = 5000, /* for connecting, and for each reply */
-    RETRY_MS_MIN = 100,        /* the first pause between rounds that get no confirmation */
-    RETRY_MS_MAX = 2000,       /* the longest such pause, unless a registry has stored the lease */
-    STANDBY_MS_MAX = 1000,     /* between rounds while another instance is listed */
-    FLUSH_TIMEOUT_MS = 500,    /* how long rf_lease_renewer_free waits for a pending change */
-    NAME_SIZE = RF_NAME_SIZE_MAX + 1,
-};
+/* that time after an attempt at an unproven or gone registry */
+constexpr int STAGGER_MS_UNLIKELY = 50;
+constexpr int ATTEMPT_TIMEOUT_MS = 5000; /* for connecting, and for each reply */
+constexpr int RETRY_MS_MIN = 100; /* the first pause between rounds that get no confirmation */
+/* the longest such pause, unless a registry has stored the lease */
+constexpr int RETRY_MS_MAX = 2000;
+constexpr int STANDBY_MS_MAX = 1000; /* between rounds while another instance is listed */
+/* how long rf_lease_renewer_free waits for a pending change */
+constexpr int FLUSH_TIMEOUT_MS = 500;
+constexpr int NAME_SIZE = RF_NAME_SIZE_MAX + 1;
 
 /*
  * renewer.h defines a round and its holder. An "attempt" is the connection to one registry. A

@@ -6,18 +6,16 @@
 
 #include "core/base/clock.h"
 
-enum {
-    /* The time until refused weights are tried again. */
-    REFUSAL_DELAY_MS = 2000,
-    /* The least time between changes of the status, each of which reaches every watch. */
-    STATUS_INTERVAL_MS = 1000,
-    RAMP_STEPS = 10,
-    /* After reads have failed for this long, the member takes its full weight. */
-    FIRST_READ_TIMEOUT_MS = 5000,
-    DRAIN_INTERVAL_MS_MIN = 5000,
-    /* Limits a whole group to ten reads a second that look for a drain. */
-    INTERVAL_MS_PER_MEMBER = 100,
-};
+/* The time until refused weights are tried again. */
+constexpr int REFUSAL_DELAY_MS = 2000;
+/* The least time between changes of the status, each of which reaches every watch. */
+constexpr int STATUS_INTERVAL_MS = 1000;
+constexpr int RAMP_STEPS = 10;
+/* After reads have failed for this long, the member takes its full weight. */
+constexpr int FIRST_READ_TIMEOUT_MS = 5000;
+constexpr int DRAIN_INTERVAL_MS_MIN = 5000;
+/* Limits a whole group to ten reads a second that look for a drain. */
+constexpr int INTERVAL_MS_PER_MEMBER = 100;
 
 void rf_lifecycle_init(struct rf_lifecycle *life, struct rf_lifecycle_options options)
 {

@@ -25,7 +25,7 @@
 #include "core/value/member.h"
 #include "core/value/meta.h"
 
-enum { RF_WEIGHT_BY_DEFAULT = -1 }; /* in place of a weight: the registry chooses the weight */
+constexpr int RF_WEIGHT_BY_DEFAULT = -1; /* in place of a weight: the registry chooses the weight */
 
 /* What the member is doing. Only RF_PHASE_ANNOUNCING is ever followed by an earlier phase. */
 enum rf_phase {

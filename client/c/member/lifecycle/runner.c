@@ -8,7 +8,8 @@
 #include "core/base/clock.h"
 #include "core/base/thread.h"
 
-enum { LIMIT_MS_DEFAULT = 10000, RETRY_MS = 100 };
+constexpr int LIMIT_MS_DEFAULT = 10000;
+constexpr int RETRY_MS = 100;
 
 struct rf_runner {
     pthread_t thread;

@@ -14,7 +14,9 @@
 struct rf_runner;
 
 /* The fields that have changed or were requested, for a transport that sends them separately. */
-enum { RF_PUBLISH_WEIGHT = 1, RF_PUBLISH_NEXT_WEIGHT = 2, RF_PUBLISH_HEALTH = 4 };
+constexpr int RF_PUBLISH_WEIGHT = 1;
+constexpr int RF_PUBLISH_NEXT_WEIGHT = 2;
+constexpr int RF_PUBLISH_HEALTH = 4;
 
 /* The lease or the gossip node. Its functions are called under the lock, before RF_PHASE_LEFT. */
 struct rf_runner_transport {

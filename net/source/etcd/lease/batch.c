@@ -13,11 +13,9 @@
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
 
-enum {
-    BATCH_SIZE_MAX = 256 << 10, /* bytes; by default, etcd accepts requests of 1.5 MiB */
-    /* How long a part waits for a running call, which may hang while etcd elects a leader. */
-    LINGER_MS = 25,
-};
+constexpr int BATCH_SIZE_MAX = 256 << 10; /* bytes; by default, etcd accepts requests of 1.5 MiB */
+/* How long a part waits for a running call, which may hang while etcd elects a leader. */
+constexpr int LINGER_MS = 25;
 
 struct part {
     struct rf_list_link link;

@@ -12,10 +12,8 @@
 #include "core/base/list.h"
 #include "net/source/etcd/client.h"
 
-enum {
-    RF_ETCD_BATCH_CALLS_MAX = 4,
-    RF_ETCD_OPERATIONS_MAX = 128, /* the default of etcd's --max-txn-ops */
-};
+constexpr int RF_ETCD_BATCH_CALLS_MAX = 4;
+constexpr int RF_ETCD_OPERATIONS_MAX = 128; /* the default of etcd's --max-txn-ops */
 
 /* To initialize this struct, set the first three fields and zero the rest. */
 struct rf_etcd_batcher {

@@ -16,30 +16,28 @@
 #include "core/base/text.h"
 #include "net/source/etcd/lease/commit.h"
 
-enum {
-    /* JOB_TIMEOUT_MS, EXTENSION_MS, CALL_TIMEOUT_MS and SHOW_WAIT_MS must add up to less than
-     * RF_WRITE_TIMEOUT_MS, the time for which a client's request waits for its write. */
-    /* A job's initial deadline is this long after its creation. After its deadline, a job is not
-     * planned again. */
-    JOB_TIMEOUT_MS = 4000,
-    /* A job's deadline is extended by this time when the job first requests an etcd lease. Under
-     * overload, this lets started jobs complete instead of failing halfway. */
-    EXTENSION_MS = 1000,
-    CALL_TIMEOUT_MS = 3000,
-    /* How long a job waits for lookups to show its write. It must exceed RF_ETCD_SEAL_WAIT_MS, the
-     * longest time for which a change waits for its fencing token before it is published. */
-    SHOW_WAIT_MS = 1500,
-    /* If the watch on etcd goes down, jobs wait this long for it to recover before they fail. */
-    AWAY_WAIT_MS = 1000,
-    FAILURES_MAX = 8,
-    /* No job becomes active while this many etcd leases are being requested or revoked. That leaves
-     * calls for the transactions of jobs and of seals. */
-    LEASE_CALLS_MAX = RF_ETCD_CALLS_MAX - 2 * RF_ETCD_BATCH_CALLS_MAX,
-    /* At most this many unused etcd leases are being revoked at a time. Further unused etcd leases
-     * are left to expire. */
-    REVOCATIONS_MAX = 1024,
-    WARNING_INTERVAL_S = 10,
-};
+/* JOB_TIMEOUT_MS, EXTENSION_MS, CALL_TIMEOUT_MS and SHOW_WAIT_MS must add up to less than
+ * RF_WRITE_TIMEOUT_MS, the time for which a client's request waits for its write. */
+/* A job's initial deadline is this long after its creation. After its deadline, a job is not
+ * planned again. */
+constexpr int JOB_TIMEOUT_MS = 4000;
+/* A job's deadline is extended by this time when the job first requests an etcd lease. Under
+ * overload, this lets started jobs complete instead of failing halfway. */
+constexpr int EXTENSION_MS = 1000;
+constexpr int CALL_TIMEOUT_MS = 3000;
+/* How long a job waits for lookups to show its write. It must exceed RF_ETCD_SEAL_WAIT_MS, the
+ * longest time for which a change waits for its fencing token before it is published. */
+constexpr int SHOW_WAIT_MS = 1500;
+/* If the watch on etcd goes down, jobs wait this long for it to recover before they fail. */
+constexpr int AWAY_WAIT_MS = 1000;
+constexpr int FAILURES_MAX = 8;
+/* No job becomes active while this many etcd leases are being requested or revoked. That leaves
+ * calls for the transactions of jobs and of seals. */
+constexpr int LEASE_CALLS_MAX = RF_ETCD_CALLS_MAX - 2 * RF_ETCD_BATCH_CALLS_MAX;
+/* At most this many unused etcd leases are being revoked at a time. Further unused etcd leases
+ * are left to expire. */
+constexpr int REVOCATIONS_MAX = 1024;
+constexpr int WARNING_INTERVAL_S = 10;
 
 struct rf_etcd_job *rf_etcd_job_new(enum rf_etcd_task task, const struct rf_lease_order *order)
 {

@@ -20,7 +20,7 @@
 #include "net/source/etcd/lease/renewals.h"
 #include "net/source/etcd/view.h"
 
-enum { RF_ETCD_JOBS_ACTIVE_MAX = 128 };
+constexpr int RF_ETCD_JOBS_ACTIVE_MAX = 128;
 
 enum rf_etcd_task {
     /* Performs a client's write, which the lease source has submitted. */

@@ -19,19 +19,18 @@
 #include "net/source/etcd/lease/jobs.h"
 #include "net/source/etcd/lease/table.h"
 
-enum {
-    /* Limits the concurrent jobs of type RF_ETCD_TASK_RECORD, which make writes that no client asks
-     * for, such as storing check results. Without the limit, many failing checks could occupy all
-     * active jobs and delay the writes of clients. */
-    RECORD_JOBS_MAX = RF_ETCD_JOBS_ACTIVE_MAX / 4,
-    RECORD_RETRY_MS = 1000,
-    /* Each registry that runs health checks announces that in an etcd key with this TTL. When the
-     * key expires, other registries take over the checks. */
-    PRESENCE_TTL_S = 5,
-    PRESENCE_INTERVAL_MS = 1250,
-    MARKS_INTERVAL_S = 3600,
-    RESTART_S = 15 * 60, /* how long a group counts as leased after its last lease has ended */
-};
+/* Limits the concurrent jobs of type RF_ETCD_TASK_RECORD, which make writes that no client asks
+ * for, such as storing check results. Without the limit, many failing checks could occupy all
+ * active jobs and delay the writes of clients. */
+constexpr int RECORD_JOBS_MAX = RF_ETCD_JOBS_ACTIVE_MAX / 4;
+constexpr int RECORD_RETRY_MS = 1000;
+/* Each registry that runs health checks announces that in an etcd key with this TTL. When the
+ * key expires, other registries take over the checks. */
+constexpr int PRESENCE_TTL_S = 5;
+constexpr int PRESENCE_INTERVAL_MS = 1250;
+constexpr int MARKS_INTERVAL_S = 3600;
+/* how long a group counts as leased after its last lease has ended */
+constexpr int RESTART_S = 15 * 60;
 
 /* A group that has lost a member's key. This outlasts a loss of etcd's data, unlike the seal. */
 struct departure {

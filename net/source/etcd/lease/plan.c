@@ -15,7 +15,7 @@
 /* The TTL of a mark's etcd lease. A mark must last RF_MARK_ABSENT_DAYS_MAX after its member
  * has gone. The etcd lease is renewed only once an hour while the member exists, so the TTL
  * includes an extra hour. */
-enum { MARK_TTL_S = RF_MARK_ABSENT_DAYS_MAX * 24 * 3600 + 3600 };
+constexpr int MARK_TTL_S = RF_MARK_ABSENT_DAYS_MAX * 24 * 3600 + 3600;
 
 /* ---- steps ---- */
 

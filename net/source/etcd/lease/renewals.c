@@ -5,11 +5,10 @@
 
 #include "core/base/clock.h"
 
-enum {
-    SILENCE_MS = 2000,
-    SEARCH_INTERVAL_MS = 500, /* the pause between status requests while the leader is unknown */
-    CONFIRM_INTERVAL_MS = 5000,
-};
+constexpr int SILENCE_MS = 2000;
+/* the pause between status requests while the leader is unknown */
+constexpr int SEARCH_INTERVAL_MS = 500;
+constexpr int CONFIRM_INTERVAL_MS = 5000;
 
 static void fail_all(struct rf_etcd_renewals *renewals, const struct rf_error *failure)
 {

@@ -17,7 +17,7 @@
 /* rf_etcd_table_update handles at most this many records per call, because its caller holds the
  * lease source's lock. The peer thread needs that lock to exchange heartbeats with the other
  * registries, and must not wait long. */
-enum { UPDATES_PER_CALL_MAX = 256 };
+constexpr int UPDATES_PER_CALL_MAX = 256;
 
 struct rf_etcd_check {
     struct rf_etcd_assignment assignment;
@@ -190,7 +190,8 @@ void rf_etcd_table_keep(struct rf_etcd_table *table, const struct rf_etcd_entry 
 
 /* ---- following the store ---- */
 
-enum { INSTANCE_TOKENS_COUNT = 3, TOKENS_MAX = INSTANCE_TOKENS_COUNT + RF_ETCD_NUMBERS_MAX };
+constexpr int INSTANCE_TOKENS_COUNT = 3;
+constexpr int TOKENS_MAX = INSTANCE_TOKENS_COUNT + RF_ETCD_NUMBERS_MAX;
 
 /* Returns the access token at `index`, or NULL. Those of the two instances and of the kept one come
  * first, and those of the tombstones follow. */

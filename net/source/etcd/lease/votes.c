@@ -13,7 +13,9 @@
 
 /* A vote is one integer. Bits 0 and 1 hold the state of the check, and bit 2 is set for a timeout.
  * The next 48 bits are a hash of the name of the voting registry. */
-enum { STATE_MASK = 3, TIMEOUT_BIT = 4, VOTER_SHIFT = 3 };
+constexpr int STATE_MASK = 3;
+constexpr int TIMEOUT_BIT = 4;
+constexpr int VOTER_SHIFT = 3;
 
 /* The names of the registries that run checks. If there are more than RF_ETCD_NUMBERS_MAX
  * registries, the additional ones are left out, and cannot vote. */

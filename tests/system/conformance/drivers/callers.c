@@ -13,7 +13,8 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-enum { CALLERS_MAX = 256, KEY_SIZE = 32 };
+constexpr int CALLERS_MAX = 256;
+constexpr int KEY_SIZE = 32;
 
 static struct caller {
     atomic_size_t position;

@@ -12,7 +12,10 @@
 #include <string.h>
 #include <time.h>
 
-enum { LINE_SIZE = 4096, OWNERS_MAX = 16, KEYS_COUNT = 100, TIMEOUT_MS = 600000 };
+constexpr int LINE_SIZE = 4096;
+constexpr int OWNERS_MAX = 16;
+constexpr int KEYS_COUNT = 100;
+constexpr int TIMEOUT_MS = 600000;
 
 static const char *registries, *group;
 static struct regfast_client *client;

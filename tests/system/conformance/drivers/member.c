@@ -10,7 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { DRAIN_MS = 100, LEAVE_TIMEOUT_MS = 12000, LINE_SIZE = 4096 };
+constexpr int DRAIN_MS = 100;
+constexpr int LEAVE_TIMEOUT_MS = 12000;
+constexpr int LINE_SIZE = 4096;
 
 static struct regfast_register_options options = {.size = sizeof(options)};
 static struct regfast_registration *member;

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { KEYS_COUNT = 1000 };
+constexpr int KEYS_COUNT = 1000;
 
 static unsigned counts[KEYS_COUNT];
 

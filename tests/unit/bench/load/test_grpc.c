@@ -8,8 +8,16 @@
 
 #include <cmocka.h>
 
-enum { DATA = 0, HEADERS = 1, RESET = 3, SETTINGS = 4, PING = 6, GOAWAY = 7 };
-enum { END_STREAM = 1, END_HEADERS = 4, MESSAGE_SIZE = 18, DEPTH = 32 };
+constexpr int DATA = 0;
+constexpr int HEADERS = 1;
+constexpr int RESET = 3;
+constexpr int SETTINGS = 4;
+constexpr int PING = 6;
+constexpr int GOAWAY = 7;
+constexpr int END_STREAM = 1;
+constexpr int END_HEADERS = 4;
+constexpr int MESSAGE_SIZE = 18;
+constexpr int DEPTH = 32;
 
 static const struct rf_bench_member members[] = {{.id = "a", .addr = "h:1", .replicas = 100},
                                                  {.id = "b", .addr = "h:2", .replicas = 100}};

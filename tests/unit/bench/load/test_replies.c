@@ -12,7 +12,9 @@
 #include "core/encoding/bytes.h"
 #include "core/wire/wire.h"
 
-enum { REPLIES = 40, STREAM_MAX = 256 * 1024, VERSION = 42 };
+constexpr int REPLIES = 40;
+constexpr int STREAM_MAX = 256 * 1024;
+constexpr int VERSION = 42;
 
 static const struct rf_bench_member members[] = {
     {.id = "a", .addr = "10.0.0.1:80", .replicas = 50},
@@ -20,7 +22,7 @@ static const struct rf_bench_member members[] = {
     {.id = "a-much-longer-name-of-a-member.example", .addr = "[2001:db8::1]:65535", .replicas = 70},
 };
 
-enum { MEMBERS = sizeof(members) / sizeof(members[0]) };
+constexpr int MEMBERS = sizeof(members) / sizeof(members[0]);
 
 /* A workload with its oracle, and right replies to its first requests as one stream. */
 struct fixture {
@@ -135,7 +137,7 @@ static const struct {
 } kinds[] = {
     {RF_BENCH_REGISTRY, 1}, {RF_BENCH_REGISTRY, 5}, {RF_BENCH_REDIS, 1}, {RF_BENCH_MEMCACHED, 1}};
 
-enum { KINDS = sizeof(kinds) / sizeof(kinds[0]) };
+constexpr int KINDS = sizeof(kinds) / sizeof(kinds[0]);
 
 static void right_replies_are_all_checked(void **state)
 {

@@ -13,7 +13,7 @@
 #include "bench/load/schedule.h"
 #include "core/wire/wire.h"
 
-enum { DRAWS = 200 * 1000 };
+constexpr int DRAWS = 200 * 1000;
 
 static const struct rf_bench_workload_config usual = {
     .protocol = RF_BENCH_REGISTRY,
@@ -26,7 +26,7 @@ static const struct rf_bench_workload_config usual = {
 static void uniform_draws_are_whole_orders_of_all_keys(void **state)
 {
     (void)state;
-    enum { KEYS = 100 };
+    constexpr int KEYS = 100;
     uint32_t draws[KEYS * 3 + 40];
     size_t count = sizeof(draws) / sizeof(draws[0]);
     rf_bench_draw_uniform(draws, count, KEYS, 3);
@@ -57,7 +57,7 @@ static void one_key_is_drawn_again_and_again(void **state)
 static void zipf_draws_follow_the_law(void **state)
 {
     (void)state;
-    enum { KEYS = 50 };
+    constexpr int KEYS = 50;
     static uint32_t draws[DRAWS];
     const double exponents[] = {0.5, 0.99, 2.0};
     for (size_t e = 0; e < sizeof(exponents) / sizeof(exponents[0]); e++) {

@@ -23,12 +23,10 @@
 #include "tests/support/listener.h"
 #include "tests/support/time_limit.h"
 
-enum {
-    QUEUE_MAX = 16,
-    CONNECT_MS = 200,
-    TIMEOUT_MS = 60 * 1000, /* of one address: only a hang gets here */
-    ADDRESSES_COUNT = 4,
-};
+constexpr int QUEUE_MAX = 16;
+constexpr int CONNECT_MS = 200;
+constexpr int TIMEOUT_MS = 60 * 1000; /* of one address: only a hang gets here */
+constexpr int ADDRESSES_COUNT = 4;
 
 static int good, silent, epoll_fd;
 static uint16_t good_port, silent_port;

@@ -19,12 +19,10 @@
 #include "tests/support/failing_alloc.h"
 #include "tests/support/served.h"
 
-enum {
-    SCENARIO_MAX = 100000, /* allocations: far more than there are */
-    TRIES_MAX = 10,        /* of a call, of which one fails */
-    WAIT_MS = 60 * 1000,
-    HEARTBEAT_MS = 20,
-};
+constexpr int SCENARIO_MAX = 100000; /* allocations: far more than there are */
+constexpr int TRIES_MAX = 10;        /* of a call, of which one fails */
+constexpr int WAIT_MS = 60 * 1000;
+constexpr int HEARTBEAT_MS = 20;
 
 static struct served served;
 static char error[REGFAST_ERROR_SIZE];

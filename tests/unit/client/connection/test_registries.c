@@ -104,7 +104,8 @@ static const struct rf_name *resolve(bool in_order, uint64_t seed, const uint8_t
 static void only_the_first_family_of_a_name_is_shuffled_and_only_without_in_order(void **state)
 {
     (void)state;
-    enum { CLIENTS_COUNT = 3000, COUNT = 5 };
+    constexpr int CLIENTS_COUNT = 3000;
+    constexpr int COUNT = 5;
     static const uint8_t answers[][COUNT] = {{4, 4, 16, 4, 16}, {16, 16, 4, 16, 4}};
     for (size_t answer = 0; answer < 2; answer++) {
         unsigned first_two[COUNT][COUNT] = {};
@@ -134,7 +135,7 @@ static void only_the_first_family_of_a_name_is_shuffled_and_only_without_in_orde
 static void registries_by_chance_are_first_equally_often(void **state)
 {
     (void)state;
-    enum { CLIENTS_COUNT = 3000 };
+    constexpr int CLIENTS_COUNT = 3000;
     unsigned first[3] = {};
     for (uint64_t seed = 0; seed < CLIENTS_COUNT; seed++) {
         init("a:1,b:1,c:1", false, seed);
@@ -249,7 +250,7 @@ static void isolated_registry_is_left_once_in_a_while(void **state)
 static void registries_that_are_discovered_come_last_until_they_have_answered(void **state)
 {
     (void)state;
-    enum { SEEDS_COUNT = 100 };
+    constexpr int SEEDS_COUNT = 100;
     for (uint64_t seed = 0; seed < SEEDS_COUNT; seed++) {
         uint64_t now_ns = 1000;
         init("a:1,b:1", false, seed);

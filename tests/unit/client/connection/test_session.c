@@ -13,10 +13,8 @@
 
 #include "core/base/random.h"
 
-enum {
-    HEARTBEAT_NS = 1000,
-    STREAM_SIZE = 64 * 1024,
-};
+constexpr int HEARTBEAT_NS = 1000;
+constexpr int STREAM_SIZE = 64 * 1024;
 
 static struct rf_session session;
 static struct rf_error err;

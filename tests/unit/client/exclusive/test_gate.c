@@ -73,7 +73,8 @@ static void a_request_is_admitted_delayed_or_refused(void **state)
 static void a_key_is_busy_until_its_release(void **state)
 {
     (void)state;
-    enum { COUNT = 100, SERVED = 40 };
+    constexpr int COUNT = 100;
+    constexpr int SERVED = 40;
     struct regfast_permit *permits[COUNT];
     admit(first_keys(COUNT));
     for (int key = 0; key < COUNT; key++) {

@@ -12,7 +12,8 @@
 #include "client/c/regfast.h"
 #include "core/base/assert.h"
 
-enum { VECTORS_COUNT = 7, TRANSFER_VECTOR = 4 };
+constexpr int VECTORS_COUNT = 7;
+constexpr int TRANSFER_VECTOR = 4;
 
 static json_t *vectors;
 

@@ -10,7 +10,7 @@
 
 #include "client/c/member/exclusive/values/labels.h"
 
-enum { PIECES = 6 };
+constexpr int PIECES = 6;
 
 static const struct rf_range pieces[PIECES] = {
     {0, 0},

@@ -8,7 +8,7 @@
 #include "client/c/member/lifecycle/runner.h"
 #include "core/base/clock.h"
 
-enum { LIMIT_MS = 10 };
+constexpr int LIMIT_MS = 10;
 
 /* A handover that makes progress until a time. */
 struct handover {

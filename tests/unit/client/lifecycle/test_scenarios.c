@@ -14,7 +14,8 @@
 #include "client/c/member/lifecycle/lifecycle.h"
 #include "core/base/clock.h"
 
-enum { LINE_SIZE = 512, WORDS_MAX = 16 };
+constexpr int LINE_SIZE = 512;
+constexpr int WORDS_MAX = 16;
 
 static const char *const phases[] = {"reading",    "joining", "serving",
                                      "announcing", "leaving", "left"};

@@ -21,7 +21,8 @@
 #include "core/base/random.h"
 #include "net/protocol/binary/watch_page.h"
 
-enum { IDS = 24, THREADS = 4 };
+constexpr int IDS = 24;
+constexpr int THREADS = 4;
 
 static struct rf_member_table *table;
 static struct rf_catalog *catalog;
@@ -102,7 +103,8 @@ static int transmit(void)
 static void all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size(void **state)
 {
     (void)state;
-    enum { KEYS = 300, KEY_SIZE = 300 };
+    constexpr int KEYS = 300;
+    constexpr int KEY_SIZE = 300;
     static uint8_t bytes[KEYS][KEY_SIZE];
     static struct regfast_key keys[KEYS];
     static struct regfast_owner owners[KEYS];
@@ -536,7 +538,7 @@ static void a_build_ends_with_its_ring_or_its_replica(void **state)
 static void a_busy_copy_gets_a_table_and_keeps_its_answers(void **state)
 {
     (void)state;
-    enum { KEYS = 100000 };
+    constexpr int KEYS = 100000;
     static uint8_t expected[KEYS];
     struct regfast_owner owner;
     for (int i = 0; i < IDS; i++) {

@@ -18,7 +18,8 @@
 #include "core/catalog/digest.h"
 #include "tests/support/failing_alloc.h"
 
-enum { INSTANCE = 5, MEMBERS = 60 };
+constexpr int INSTANCE = 5;
+constexpr int MEMBERS = 60;
 
 /* What a registry knows: members 0..count-1 but for one, all of the same weight. */
 struct oracle {

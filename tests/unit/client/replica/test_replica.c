@@ -19,13 +19,11 @@
 #include "core/catalog/member_table.h"
 #include "net/protocol/binary/watch_page.h"
 
-enum {
-    IDS = 1000, /* all of them take several pages */
-    SERVERS = 3,
-    STEPS = 10000,
-    KEYS = 20,
-    STALE_MS = 4000,
-};
+constexpr int IDS = 1000; /* all of them take several pages */
+constexpr int SERVERS = 3;
+constexpr int STEPS = 10000;
+constexpr int KEYS = 20;
+constexpr int STALE_MS = 4000;
 
 static const uint64_t ms = 1000000;
 
@@ -655,7 +653,7 @@ static void placement_that_changes_builds_another_ring(void **state)
 static void entire_group_may_be_replaced_by_another_of_the_largest_size(void **state)
 {
     (void)state;
-    enum { MANY = 60000 };
+    constexpr int MANY = 60000;
     for (int round = 0; round < 2; round++) {
         for (int i = 0; i < MANY; i++) {
             char id[16];

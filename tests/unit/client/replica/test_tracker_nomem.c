@@ -22,7 +22,9 @@
 #include "net/protocol/binary/watch_page.h"
 #include "tests/support/failing_alloc.h"
 
-enum { KEYS = 500, ID_SIZE = 16, MINUTE_MS = 60000 };
+constexpr int KEYS = 500;
+constexpr int ID_SIZE = 16;
+constexpr int MINUTE_MS = 60000;
 
 static struct rf_member_table *table;
 static struct rf_catalog *catalog;

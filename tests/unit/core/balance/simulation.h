@@ -19,15 +19,13 @@
 #include "core/catalog/member_table.h"
 #include "core/ring/arcs.h"
 
-enum {
-    MEMBERS_MAX = 30,
-    KEYS_MAX = 20000,
-    HOUR = 360,       /* rounds */
-    LATE_MAX = 2,     /* rounds */
-    REQUESTS = 10000, /* of an average member in a round */
-    COLD_FACTOR = 3,
-    COST = 20, /* of a request; one that fails costs 1 */
-};
+constexpr int MEMBERS_MAX = 30;
+constexpr int KEYS_MAX = 20000;
+constexpr int HOUR = 360;       /* rounds */
+constexpr int LATE_MAX = 2;     /* rounds */
+constexpr int REQUESTS = 10000; /* of an average member in a round */
+constexpr int COLD_FACTOR = 3;
+constexpr int COST = 20; /* of a request; one that fails costs 1 */
 
 struct scenario {
     size_t members_count, keys_count;

@@ -13,7 +13,8 @@
 #include "core/balance/balancer.h"
 #include "core/catalog/member_table.h"
 
-enum { ZONES_COUNT = 4, OWNERS_COUNT = 7 };
+constexpr int ZONES_COUNT = 4;
+constexpr int OWNERS_COUNT = 7;
 
 static const char *const zones[ZONES_COUNT] = {"", "a", "b", "c"};
 static const char *const metas[ZONES_COUNT] = {nullptr, "zone=a\n", "zone=b\n", "zone=c\n"};
@@ -72,7 +73,7 @@ static size_t follow(void)
 static void only_pages_with_new_zones_or_weights_are_indexed_again(void **state)
 {
     (void)state;
-    enum { COUNT = 4000 };
+    constexpr int COUNT = 4000;
     start(RF_PLACEMENT_V2);
     for (size_t i = 0; i < COUNT; i++) {
         put(i, i % ZONES_COUNT, 1000, "h:1");

@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-enum { ITEMS_MAX = 128 };
+constexpr int ITEMS_MAX = 128;
 
 static int load_vectors(void **state)
 {

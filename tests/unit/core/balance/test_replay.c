@@ -10,14 +10,12 @@
 
 #include "simulation.h"
 
-enum {
-    ROUND_S = 10,
-    WINDOW = 30,        /* rounds, over which a peak is measured */
-    FLAP_INTERVAL = 24, /* rounds */
-    HOURS_MIN = 5,      /* of a table, so that each figure has at least one hour */
-    INTERVALS_MAX = 1000000,
-    SEEDS_MAX = 1000,
-};
+constexpr int ROUND_S = 10;
+constexpr int WINDOW = 30;        /* rounds, over which a peak is measured */
+constexpr int FLAP_INTERVAL = 24; /* rounds */
+constexpr int HOURS_MIN = 5;      /* of a table, so that each figure has at least one hour */
+constexpr int INTERVALS_MAX = 1000000;
+constexpr int SEEDS_MAX = 1000;
 
 static struct {
     size_t keys_count, intervals_count, interval_s;

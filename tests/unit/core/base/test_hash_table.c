@@ -9,7 +9,8 @@
 
 #include "core/base/random.h"
 
-enum { THINGS = 5000, STEPS = 100000 };
+constexpr int THINGS = 5000;
+constexpr int STEPS = 100000;
 
 struct thing {
     uint32_t key;

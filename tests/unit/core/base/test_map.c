@@ -15,7 +15,7 @@ struct item {
     char name[];
 };
 
-enum { ITEM_SIZE = offsetof(struct item, name) };
+constexpr int ITEM_SIZE = offsetof(struct item, name);
 
 static void the_key_is_the_name_and_the_group(void **state)
 {

@@ -285,7 +285,7 @@ static void group_names_are_found_by_size_not_by_nul(void **state)
 static void group_names_cannot_be_picked_for_one_bucket(void **state)
 {
     (void)state;
-    enum { COUNT = 512 };
+    constexpr int COUNT = 512;
     for (unsigned i = 0, count = 0; count < COUNT; i++) {
         char name[32];
         int size = snprintf(name, sizeof(name), "group-%u", i);

@@ -16,7 +16,9 @@
 #include "core/base/random.h"
 #include "tests/support/one_member_table.h"
 
-enum { IDS = 12, VIEWS = 200, STEPS = 3000 };
+constexpr int IDS = 12;
+constexpr int VIEWS = 200;
+constexpr int STEPS = 3000;
 
 /* A group as somebody saw it: what each id was, NULL for unknown ones. */
 struct view {

@@ -15,7 +15,9 @@
 #include "core/catalog/digest.h"
 #include "tests/support/ring_reference.h"
 
-enum { IDS_COUNT = 40, GROUPS_COUNT = 5, HELD_COUNT = 4 };
+constexpr int IDS_COUNT = 40;
+constexpr int GROUPS_COUNT = 5;
+constexpr int HELD_COUNT = 4;
 
 static const char *const group_names[GROUPS_COUNT] = {"a", "aa", "b", "web", "z"};
 
@@ -270,7 +272,7 @@ static void put_number(struct rf_member_table *table, uint32_t number, const cha
 /* The same 200 members by another way: other order, detours, commits between. */
 static struct rf_catalog *arrive(struct rf_random *random)
 {
-    enum { COUNT = 200 };
+    constexpr int COUNT = 200;
     uint32_t order[COUNT];
     struct rf_member_table *table = nullptr;
     struct rf_catalog *catalog = nullptr;

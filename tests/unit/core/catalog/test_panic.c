@@ -21,7 +21,8 @@ static const struct {
     {51, "HHTT"},  {50, "ETn"},  {100, "HHHT"}, {100, "HHH"},  {1, "Httt"},
 };
 
-enum { CASES_COUNT = sizeof(cases) / sizeof(cases[0]), MEMBERS_MAX = 10 };
+constexpr int CASES_COUNT = sizeof(cases) / sizeof(cases[0]);
+constexpr int MEMBERS_MAX = 10;
 
 /* Changes the table to the members of `word`, and returns whether the group is in panic mode. */
 static bool commit(struct rf_member_table *table, const char *word, char ring[MEMBERS_MAX + 1])

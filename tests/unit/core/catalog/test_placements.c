@@ -21,14 +21,16 @@
 #include "core/ring/arcs.h"
 #include "net/protocol/binary/watch_page.h"
 
-enum { IDS = 8, STEPS = 80, KEYS = 20 };
+constexpr int IDS = 8;
+constexpr int STEPS = 80;
+constexpr int KEYS = 20;
 
 static const char *const ids[IDS] = {"a", "b", "c", "d", "e", "f", "g", "h"};
 static const char *const rules[] = {"v2",           "crc32",     "nginx",
                                     "ketama",       "ring_hash", "haproxy",
                                     "ketama_plain", "uhashring", "ketama:fnv1a_64:tag={}"};
 
-enum { RULES = sizeof(rules) / sizeof(rules[0]) };
+constexpr int RULES = sizeof(rules) / sizeof(rules[0]);
 
 static struct rf_member_table *table;
 static struct rf_catalog *catalog;

@@ -20,7 +20,8 @@
 #include "core/ring/arcs.h"
 #include "tests/support/failing_alloc.h"
 
-enum { IDS = 40, HELD = 3 };
+constexpr int IDS = 40;
+constexpr int HELD = 3;
 
 static struct rf_member_table *table;
 static struct rf_catalog *catalog;
@@ -371,7 +372,7 @@ static void a_change_is_not_final_while_an_older_version_is_being_built(void **s
 static void many_rings_are_evicted_in_the_order_of_their_use(void **state)
 {
     (void)state;
-    enum { COUNT = 200 };
+    constexpr int COUNT = 200;
     char small[COUNT][4];
     start(1 << 20, 1 << 20);
     for (unsigned i = 0; i < COUNT; i++) {
@@ -403,7 +404,8 @@ static void many_rings_are_evicted_in_the_order_of_their_use(void **state)
 static void an_eviction_frees_little_more_than_it_must(void **state)
 {
     (void)state;
-    enum { COUNT = 400, BUDGET = 1 << 20 };
+    constexpr int COUNT = 400;
+    constexpr int BUDGET = 1 << 20;
     char name[4];
     start(BUDGET, 1 << 20);
     size_t least_size = BUDGET; /* after an eviction */

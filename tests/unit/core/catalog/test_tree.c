@@ -16,7 +16,8 @@
 
 #include "core/base/random.h"
 
-enum { KEYS = 3000, HELD = 4 };
+constexpr int KEYS = 3000;
+constexpr int HELD = 4;
 
 struct item {
     const char *key;

@@ -16,7 +16,7 @@
 #include "core/lease/leases.h"
 #include "core/value/record.h"
 
-enum { TTL_S = 9 };
+constexpr int TTL_S = 9;
 
 static struct rf_lease_time now;
 static struct rf_renewals renewals;
@@ -265,7 +265,7 @@ static bool is_leaked(void *context, const char *token, const char *group)
 static void a_revocation_takes_short_slices_and_misses_nothing_while_the_table_grows(void **state)
 {
     (void)state;
-    enum { COUNT = 3 * RF_REVOKE_SLICE_COUNT };
+    constexpr int COUNT = 3 * RF_REVOKE_SLICE_COUNT;
     put_many("leaked", COUNT);
     size_t cursor = 0;
     size_t ended_count = 0;

@@ -16,7 +16,9 @@
 #include "core/lease/rules.h"
 #include "tests/support/failing_alloc.h"
 
-enum { COUNT = 3, HOUR_S = 3600, DAY_S = 24 * HOUR_S };
+constexpr int COUNT = 3;
+constexpr int HOUR_S = 3600;
+constexpr int DAY_S = 24 * HOUR_S;
 
 static struct rf_lease_time now;
 static struct rf_leases *registries[COUNT];
@@ -79,7 +81,7 @@ static bool is_running(void *context, const struct rf_mark *mark)
 /* Jumps ahead, runs until the registries trust their view again, and ages the marks. */
 static void wait_s(uint64_t seconds)
 {
-    enum { SETTLE_S = 64 };
+    constexpr int SETTLE_S = 64;
     tick(seconds - SETTLE_S);
     for (int i = 0; i < COUNT; i++) {
         const int next = (i + 1) % COUNT;

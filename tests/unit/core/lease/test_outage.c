@@ -13,7 +13,8 @@
 #include "core/lease/leases.h"
 #include "core/lease/rules.h"
 
-enum { TTL_S = 60, MEMBERS = 1000 };
+constexpr int TTL_S = 60;
+constexpr int MEMBERS = 1000;
 
 static struct rf_lease_time now = {RF_S, 1000 * 1000000};
 static size_t examined_count; /* of addresses */

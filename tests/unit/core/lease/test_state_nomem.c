@@ -317,7 +317,8 @@ static void relay_run(struct rf_leases *to, uint32_t run)
 static void the_newest_runs_are_kept_in_any_order_of_arrival(void **state)
 {
     (void)state;
-    enum { FIRST = 100, COUNT = 307 };
+    constexpr int FIRST = 100;
+    constexpr int COUNT = 307;
     static const uint32_t strides[] = {1, COUNT - 1, 101};
     for (size_t order = 0; order < sizeof(strides) / sizeof(strides[0]); order++) {
         struct rf_leases *a = registry("a", 1);
@@ -351,7 +352,8 @@ static size_t pass(struct rf_leases *from, int out, struct rf_leases *to, int in
 /* A new registry c copies the table of a, while b has it too. Returns the bytes that b sends. */
 static size_t relayed_size(bool loses_a)
 {
-    enum { COUNT = 2000, TURNS = 50 };
+    constexpr int COUNT = 2000;
+    constexpr int TURNS = 50;
     struct rf_leases *a = registry("a", 1);
     struct rf_leases *b = registry("b", 2);
     struct rf_leases *c = registry("c", 3);

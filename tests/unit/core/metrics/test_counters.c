@@ -17,7 +17,7 @@
     X(peeled, regfast_client_bytes_total, "sent")
 
 RF_COUNTERS_STRUCT(fruit_counters, FRUIT_COUNTERS);
-enum { FRUIT_COUNT = RF_COUNTERS_COUNT(FRUIT_COUNTERS) };
+constexpr int FRUIT_COUNT = RF_COUNTERS_COUNT(FRUIT_COUNTERS);
 static RF_COUNTERS_INFO(fruit_info, FRUIT_COUNTERS);
 
 static void sums_run_over_the_threads_in_the_order_of_the_table(void **state)

@@ -13,7 +13,7 @@
 
 #include "core/base/random.h"
 
-enum { SAMPLES = 50 * 1000 };
+constexpr int SAMPLES = 50 * 1000;
 
 static struct rf_histogram histogram, other; /* 30 KiB each */
 
@@ -80,7 +80,7 @@ static uint64_t (*const distributions[])(struct rf_random *) = {
     sample_uniform, sample_exponential, sample_bimodal,  sample_log_uniform,
     sample_pareto,  sample_small,       sample_constant,
 };
-enum { DISTRIBUTIONS = sizeof(distributions) / sizeof(distributions[0]) };
+constexpr int DISTRIBUTIONS = sizeof(distributions) / sizeof(distributions[0]);
 
 static const uint32_t quantiles[] = {0,      1,      10000,  100000, 250000, 500000,  750000,
                                      900000, 990000, 999000, 999900, 999990, 1000000, 333333};

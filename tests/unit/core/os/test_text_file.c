@@ -16,7 +16,9 @@
 
 #define BOM "\357\273\277"
 
-enum { SIZE_MAX_LINE = 8, SIZE_MAX_FILE = 32, RESULT_SIZE = 2 * RF_ERROR_TEXT_SIZE };
+constexpr int SIZE_MAX_LINE = 8;
+constexpr int SIZE_MAX_FILE = 32;
+constexpr int RESULT_SIZE = 2 * RF_ERROR_TEXT_SIZE;
 
 /* Returns the contents or the message. */
 static const char *read_whole(struct rf_slice bytes)

@@ -16,7 +16,9 @@
 
 #include "core/ring/ring.h"
 
-enum { LINE_SIZE = 512, KEY_SIZE = 256, MEMBERS_MAX = 16 };
+constexpr int LINE_SIZE = 512;
+constexpr int KEY_SIZE = 256;
+constexpr int MEMBERS_MAX = 16;
 
 /* The set that `owners` lines speak of. */
 struct named_set {

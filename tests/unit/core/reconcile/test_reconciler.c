@@ -14,7 +14,8 @@
 #include "core/value/record.h"
 #include "net/source/gossip.h"
 
-enum { TRACE_SIZE = 4096, TAGS_MAX = 4 };
+constexpr int TRACE_SIZE = 4096;
+constexpr int TAGS_MAX = 4;
 
 /* The state, unless the member's health decides whether it is in the ring. */
 static const char *condition_of(const struct rf_member *member)

@@ -18,7 +18,10 @@
 #include "core/ring/arcs.h"
 #include "tests/support/ring_reference.h"
 
-enum { MEMBERS_MAX = 40, ID_SIZE = 24, SAMPLES = 20000, TURNS = 60 };
+constexpr int MEMBERS_MAX = 40;
+constexpr int ID_SIZE = 24;
+constexpr int SAMPLES = 20000;
+constexpr int TURNS = 60;
 
 static struct rf_random random_state;
 

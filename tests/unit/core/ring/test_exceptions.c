@@ -18,7 +18,11 @@
 #include "core/value/pins.h"
 #include "tests/support/ring_reference.h"
 
-enum { MEMBERS_MAX = 24, PINS = 4, TURNS = 12, PROBES_MAX = 4096, RANDOM_PROBES = 200 };
+constexpr int MEMBERS_MAX = 24;
+constexpr int PINS = 4;
+constexpr int TURNS = 12;
+constexpr int PROBES_MAX = 4096;
+constexpr int RANDOM_PROBES = 200;
 
 static struct rf_random random_state = {62};
 
@@ -291,7 +295,7 @@ static void every_form_of_a_ring_has_the_owners_and_moves_of_the_definition(void
 static void a_batch_carries_no_owner_over_a_change_of_pins(void **state)
 {
     (void)state;
-    enum { COUNT = 40 * 64 + 1 };
+    constexpr int COUNT = 40 * 64 + 1;
     static char names[COUNT][8];
     static struct rf_ring_member members[COUNT];
     for (size_t i = 0; i < COUNT; i++) {

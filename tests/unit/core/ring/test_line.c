@@ -17,7 +17,9 @@
 #include "core/ring/line.h"
 #include "tests/support/ring_change.h"
 
-enum { MEMBERS_MAX = 33000, POINTS_MAX = 2 * MEMBERS_MAX, POOL = 48 };
+constexpr int MEMBERS_MAX = 33000;
+constexpr int POINTS_MAX = 2 * MEMBERS_MAX;
+constexpr int POOL = 48;
 
 static struct rf_random random_state = {.state = 20261225};
 static char ids[MEMBERS_MAX][8];
@@ -162,7 +164,7 @@ static void a_line_may_have_more_points_than_16_bits_count(void **state)
 static void a_point_takes_12_bytes_as_built_and_13_after_changes(void **state)
 {
     (void)state;
-    enum { COUNT = 250 };
+    constexpr int COUNT = 250;
     for (size_t i = 0; i < COUNT; i++) {
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = 1000};
     }
@@ -180,7 +182,7 @@ static void a_point_takes_12_bytes_as_built_and_13_after_changes(void **state)
 static void a_ring_larger_than_the_caches_changes_like_any_other(void **state)
 {
     (void)state;
-    enum { COUNT = 33 };
+    constexpr int COUNT = 33;
     for (size_t i = 0; i < COUNT; i++) {
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = 65535};
     }

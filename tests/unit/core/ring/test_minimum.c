@@ -14,10 +14,16 @@
 #include "core/base/random.h"
 #include "core/ring/minimum.h"
 
-enum { MEMBERS_MAX = 700, KEYS_COUNT = 100 };
+constexpr int MEMBERS_MAX = 700;
+constexpr int KEYS_COUNT = 100;
 
 /* A ring has any combination of these traits. */
-enum { TIES = 1, HEAVY = 2, PARTIAL = 4, SPARSE = 8, DISABLED = 16, COMBINATIONS = 32 };
+constexpr int TIES = 1;
+constexpr int HEAVY = 2;
+constexpr int PARTIAL = 4;
+constexpr int SPARSE = 8;
+constexpr int DISABLED = 16;
+constexpr int COMBINATIONS = 32;
 
 static struct rf_random generator = {1};
 

@@ -18,7 +18,9 @@
 #include "tests/support/ring_change.h"
 #include "tests/support/ring_reference.h"
 
-enum { ID_SIZE = 24, OWNERS_MAX = 128, BATCH = 512 };
+constexpr int ID_SIZE = 24;
+constexpr int OWNERS_MAX = 128;
+constexpr int BATCH = 512;
 
 static struct rf_random random_state;
 
@@ -324,7 +326,8 @@ struct history {
     size_t in_count;
 };
 
-enum { POOL = 400, AT_ONCE = 12 };
+constexpr int POOL = 400;
+constexpr int AT_ONCE = 12;
 
 /* One random change: some leave, some come, some change their weight. */
 static struct rf_ring *history_step(struct history *history, struct rf_ring *ring,
@@ -461,7 +464,8 @@ static void ring_change_moves_keys_only_to_or_from_the_changed_member(void **sta
 static void ring_shares_are_in_proportion_to_weights(void **state)
 {
     (void)state;
-    enum { KEYS = 1 << 20, MEMBERS = 8 };
+    constexpr int KEYS = 1 << 20;
+    constexpr int MEMBERS = 8;
     static const uint32_t weights[MEMBERS] = {2500, 2500, 5000, 5000, 10000, 10000, 20000, 45000};
     struct set set = set_new(MEMBERS);
     size_t weights_sum = 0;

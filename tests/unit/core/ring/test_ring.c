@@ -92,7 +92,8 @@ static void ring_batch_of_any_size_writes_exactly_its_slots(void **state)
                                                     {"b", 500, nullptr, nullptr, nullptr},
                                                     {"c", 500, nullptr, nullptr, nullptr}};
     struct rf_ring *ring = build(RF_PLACEMENT_V2, members, 3);
-    enum { MAX = 300, UNTOUCHED = 777 };
+    constexpr int MAX = 300;
+    constexpr int UNTOUCHED = 777;
     uint64_t hashes[MAX];
     for (size_t i = 0; i < MAX; i++) {
         hashes[i] = rf_placement_hash(RF_PLACEMENT_V2, &i, sizeof(i));
@@ -164,7 +165,7 @@ static bool forge_id(uint32_t crc, unsigned number, char ret_id[32])
     return true;
 }
 
-enum { TIED = 300 };
+constexpr int TIED = 300;
 
 static void check_ties_at(uint32_t crc)
 {
@@ -268,7 +269,7 @@ static void ring_patch_without_change_is_a_copy(void **state)
 static void ring_stays_small_and_right_as_it_grows_and_shrinks(void **state)
 {
     (void)state;
-    enum { MEMBERS = 300 };
+    constexpr int MEMBERS = 300;
     static char ids[MEMBERS][16];
     struct rf_ring_member members[MEMBERS];
     for (size_t i = 0; i < MEMBERS; i++) {
@@ -294,7 +295,7 @@ static void ring_stays_small_and_right_as_it_grows_and_shrinks(void **state)
 static void a_patch_shares_the_lines_and_leaves_older_versions_as_they_were(void **state)
 {
     (void)state;
-    enum { KEYS = 20000 };
+    constexpr int KEYS = 20000;
     static const struct rf_ring_member many[] = {{"a", 30000, nullptr, nullptr, nullptr},
                                                  {"b", 30000, nullptr, nullptr, nullptr},
                                                  {"c", 2000, nullptr, nullptr, nullptr},
@@ -381,7 +382,7 @@ static void ring_refuses_what_is_out_of_range(void **state)
 static void a_patch_changes_a_bounded_number_of_points(void **state)
 {
     (void)state;
-    enum { MEMBERS = 48 };
+    constexpr int MEMBERS = 48;
     static const uint16_t removed[] = {0, 1, 2, 3, 4};
     static char ids[MEMBERS][16];
     struct rf_ring_member members[MEMBERS];
@@ -430,7 +431,8 @@ static void ring_refuses_one_id_twice(void **state)
 static void owners_cost_far_less_than_the_ring_whatever_the_weights(void **state)
 {
     (void)state;
-    enum { HEAVY = 8, COUNT = 200 };
+    constexpr int HEAVY = 8;
+    constexpr int COUNT = 200;
     static char ids[COUNT][16];
     struct rf_ring_member members[COUNT];
     for (int i = 0; i < COUNT; i++) {

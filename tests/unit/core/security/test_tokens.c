@@ -125,7 +125,7 @@ static void an_error_names_the_line_and_never_a_token(void **state)
 static void each_of_many_tokens_is_found(void **state)
 {
     (void)state;
-    enum { COUNT = 1000 };
+    constexpr int COUNT = 1000;
     static char text[COUNT * 100];
     size_t size = 0;
     for (unsigned i = 0; i < COUNT; i++) {

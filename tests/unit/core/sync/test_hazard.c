@@ -24,7 +24,7 @@ struct value {
     bool *is_freed;
 };
 
-enum { VALUES = 8 };
+constexpr int VALUES = 8;
 
 static bool is_freed[VALUES];
 

@@ -192,7 +192,8 @@ static void a_publisher_may_end_while_readers_are_registered(void **state)
 static void random_steps_never_free_what_a_reader_holds(void **state)
 {
     (void)state;
-    enum { READERS = 4, STEPS = 20000 };
+    constexpr int READERS = 4;
+    constexpr int STEPS = 20000;
     const uint64_t seed = 20261123;
     print_message("seed %llu\n", (unsigned long long)seed);
     struct rf_random random = {seed};

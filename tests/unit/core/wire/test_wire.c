@@ -15,7 +15,9 @@
 #include "core/base/random.h"
 #include "tests/support/wire_roundtrip.h"
 
-enum { VECTORS_MAX = 64, VECTOR_SIZE_MAX = 1024, VECTOR_NAME_SIZE = 64 };
+constexpr int VECTORS_MAX = 64;
+constexpr int VECTOR_SIZE_MAX = 1024;
+constexpr int VECTOR_NAME_SIZE = 64;
 
 /* A block of the document: ```vector NAME, lines of hex with comments, ``` */
 struct vector {

@@ -20,9 +20,9 @@
 #include "tests/support/vectors.h"
 
 /* All files in the directory, so that a missing or new one is noticed. */
-enum { VECTORS_COUNT = 218 };
+constexpr int VECTORS_COUNT = 218;
 
-enum { OUTPUT_SIZE = 1 << 20 };
+constexpr int OUTPUT_SIZE = 1 << 20;
 
 static struct rf_packet packet;
 static struct rf_lzw_workspace workspace;
@@ -83,7 +83,8 @@ static int rewrite_message(struct rf_slice bytes, struct rf_packer *packer);
 
 static int rewrite_compound(struct rf_slice bytes, struct rf_packer *packer)
 {
-    enum { PART_SIZE_MAX = 4096, PARTS_MAX = 16 };
+    constexpr int PART_SIZE_MAX = 4096;
+    constexpr int PARTS_MAX = 16;
     static uint8_t parts_data[PARTS_MAX][PART_SIZE_MAX];
     struct rf_slice parts[PARTS_MAX];
     size_t count = 0;

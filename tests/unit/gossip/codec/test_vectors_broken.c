@@ -17,10 +17,9 @@
 #include "gossip/envelope/lzw.h"
 #include "tests/support/vectors.h"
 
-enum {
-    ALL_VALUES_SIZE_MAX = 128, /* up to here every byte takes all 255 other values */
-    ALL_BITS_SIZE_MAX = 1500,  /* up to here every bit is flipped, and more; above one bit a byte */
-};
+constexpr int ALL_VALUES_SIZE_MAX = 128; /* up to here every byte takes all 255 other values */
+/* up to here every bit is flipped, and more; above one bit a byte */
+constexpr int ALL_BITS_SIZE_MAX = 1500;
 
 static struct rf_packet packet;
 

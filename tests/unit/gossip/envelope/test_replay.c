@@ -12,7 +12,7 @@
 
 #include "gossip/envelope/replay.h"
 
-enum { ENTRIES = 1024 };
+constexpr int ENTRIES = 1024;
 
 static bool see(struct rf_replay *replay, uint64_t number)
 {

@@ -268,7 +268,7 @@ static void streams_hold_no_more_than_they_may(void **state)
     struct cluster cluster;
     cluster_init(&cluster, "K32", false);
     static struct rf_lzw_workspace workspace;
-    enum { BODY = 300000 };
+    constexpr int BODY = 300000;
     uint8_t *message = malloc(BODY + 64);
     uint8_t *sealed = malloc(2 * BODY);
     uint8_t *body = calloc(1, BODY);
@@ -345,7 +345,7 @@ static void nodes_above_a_limit_are_passed_over_and_the_others_stay(void **state
     static char long_name[RF_GOSSIP_NAME_SIZE_MAX + 2];
     memset(long_name, 'n', RF_GOSSIP_NAME_SIZE_MAX + 1);
     static uint8_t long_meta[RF_META_SIZE_MAX + 1];
-    enum { NODES = 6 };
+    constexpr int NODES = 6;
     struct rf_push_node_state nodes[NODES];
     for (int i = 0; i < NODES; i++) {
         nodes[i] = node_named(i % 2 == 0 ? "good" : "bad");

@@ -385,7 +385,7 @@ static void a_seed_whose_end_was_lost_is_tried_again(void **state)
 static void the_nodes_of_a_large_cluster_take_turns(void **state)
 {
     (void)state;
-    enum { NODES = 1000 };
+    constexpr int NODES = 1000;
     begin(one_seed, 1, 0);
     assert_int_equal(wait_for_try(0), S);
     for (unsigned i = 1; i < NODES; i++) {

@@ -830,7 +830,8 @@ static void a_push_pull_does_not_outrun_a_leave_that_is_on_its_way(void **state)
 static void push_pulls_carry_old_departed_members_in_turn(void **state)
 {
     (void)state;
-    enum { COUNT = 1024, TURNS = 8 };
+    constexpr int COUNT = 1024;
+    constexpr int TURNS = 8;
     char name[16];
     for (int i = 0; i < COUNT; i++) {
         (void)snprintf(name, sizeof(name), "gone-%04d", i);
@@ -1021,7 +1022,8 @@ static void a_leave_of_ours_that_a_push_pull_brings_is_refuted_once(void **state
 static void a_push_pull_brings_no_more_events_than_fit(void **state)
 {
     (void)state;
-    enum { EVENTS_MAX = RF_SERF_EVENT_SLOTS * RF_SERF_SLOT_EVENTS_MAX, COUNT = EVENTS_MAX + 10 };
+    constexpr int EVENTS_MAX = RF_SERF_EVENT_SLOTS * RF_SERF_SLOT_EVENTS_MAX;
+    constexpr int COUNT = EVENTS_MAX + 10;
     static uint8_t bytes[COUNT * 32];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     rf_pack_array(&packer, 1);

@@ -163,7 +163,7 @@ static void what_an_input_says_again_and_again_is_answered_once(void **state)
 static void further_pings_of_a_packet_get_no_more_bytes_than_it_had(void **state)
 {
     (void)state;
-    enum { PACKET_SIZE = 300 };
+    constexpr int PACKET_SIZE = 300;
     hear_alive("a");
     const struct rf_address member = address_of("a");
     const struct rf_message ping = ping_of(&member);

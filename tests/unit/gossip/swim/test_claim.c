@@ -309,7 +309,7 @@ static void claims_and_their_streams_are_bounded(void **state)
 static void silent_holders_do_not_delay_the_claimants_of_a_burst(void **state)
 {
     (void)state;
-    enum { COUNT = 300 };
+    constexpr int COUNT = 300;
     claim_many(COUNT);
     for (int i = 0; i < COUNT; i++) {
         stream_ends("z", 0);

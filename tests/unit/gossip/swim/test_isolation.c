@@ -7,7 +7,8 @@
 
 #include <errno.h>
 
-enum { SUSPICION_MS = 4000, ROUND_MS = 1500 };
+constexpr int SUSPICION_MS = 4000;
+constexpr int ROUND_MS = 1500;
 
 static void set_mode(bool holds_failures, bool is_monitoring)
 {

@@ -6,7 +6,7 @@
 #include "tests/support/gossip_check.h"
 #include "tests/support/swim_trace.h"
 
-enum { OTHERS = 20 };
+constexpr int OTHERS = 20;
 
 /* "A", "B", ... are alive; no timer but those of probes. */
 static void know_others(void)

@@ -18,10 +18,8 @@
 
 #define MS UINT64_C(1000000)
 
-enum {
-    NODES = 60,
-    CRC_SIZE = 5, /* not counted, as in the reference: packet.h */
-};
+constexpr int NODES = 60;
+constexpr int CRC_SIZE = 5; /* not counted, as in the reference: packet.h */
 
 static struct rf_keyring *keyring;
 static struct rf_envelope envelope;

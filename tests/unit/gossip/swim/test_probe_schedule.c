@@ -13,7 +13,7 @@
 
 #define S UINT64_C(1000000000)
 
-enum { NODES_MAX = 24 };
+constexpr int NODES_MAX = 24;
 
 static struct rf_swim *nodes[NODES_MAX];
 static struct rf_records out;

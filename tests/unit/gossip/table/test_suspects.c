@@ -14,7 +14,8 @@
 #include "gossip/table/suspects.h"
 #include "tests/support/gossip_check.h"
 
-enum { NODES = 100, STEPS = 20000 };
+constexpr int NODES = 100;
+constexpr int STEPS = 20000;
 
 static void check_first(const struct rf_suspects *suspects, struct rf_node *const *nodes)
 {

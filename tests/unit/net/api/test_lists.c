@@ -21,7 +21,9 @@
 
 #define GRPC "content-type", "application/grpc", "\0\0\0\0\5\12\3web", 10
 
-enum { MEMBERS = 400, ROUNDS = 25 }; /* a worker does not encode that many members itself */
+/* a worker does not encode that many members itself */
+constexpr int MEMBERS = 400;
+constexpr int ROUNDS = 25;
 
 static const struct list {
     const char *target;
@@ -276,7 +278,7 @@ static void begin_targets(struct rf_rpc *call)
 /* Appends the next part of the reply to `text`. */
 static void take_part(struct rf_rpc *call, struct rf_writer *text)
 {
-    enum { PART_SIZE_MAX = 20 * 1024 };
+    constexpr int PART_SIZE_MAX = 20 * 1024;
     assert_uint_in_range(rf_api_answer(call, &context), 0, PART_SIZE_MAX);
     rf_write_bytes(text, rf_writer_data(&call->reply.body), rf_writer_size(&call->reply.body));
     rf_rpc_discard_unsent(call);
@@ -308,7 +310,7 @@ static unsigned count_stable_targets(const struct rf_writer *text)
 static void a_list_in_parts_has_each_member_that_ran_throughout_once(void **state)
 {
     (void)state;
-    enum { STABLE_COUNT = 90 };
+    constexpr int STABLE_COUNT = 90;
     for (unsigned i = 0; i < STABLE_COUNT; i++) { /* change_at_random has only smaller numbers */
         put(i % 2 == 0 ? "web" : "zoo", 1000 * i + 999, RF_MEMBER_ALIVE);
     }
@@ -368,7 +370,7 @@ static void a_list_in_parts_breaks_if_its_headers_would_be_untrue(void **state)
 static void a_shortage_of_buffers_refuses_a_new_list_and_shrinks_the_parts_of_others(void **state)
 {
     (void)state;
-    enum { STABLE_COUNT = 90 };
+    constexpr int STABLE_COUNT = 90;
     for (unsigned i = 0; i < STABLE_COUNT; i++) {
         put("web", 1000 * i + 999, RF_MEMBER_ALIVE);
     }

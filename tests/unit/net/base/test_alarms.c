@@ -9,7 +9,7 @@
 #include "core/base/clock.h"
 #include "net/base/alarms.h"
 
-enum { COUNT = 100 };
+constexpr int COUNT = 100;
 
 static void the_earliest_alarm_comes_first_whatever_is_set_moved_or_cleared(void **state)
 {

@@ -44,7 +44,7 @@ static void buffer_that_was_given_back_is_used_again(void **state)
 static void buffer_pool_gives_no_more_than_its_limit(void **state)
 {
     (void)state;
-    enum { LIMIT = 10 * RF_BUFFER_LARGE_SIZE };
+    constexpr int LIMIT = 10 * RF_BUFFER_LARGE_SIZE;
     struct rf_buffer_pool pool = {.size_max = LIMIT};
     struct rf_buffer *buffers[11];
     for (int i = 0; i < 10; i++) {
@@ -66,7 +66,7 @@ static void buffer_pool_gives_no_more_than_its_limit(void **state)
 static void buffer_keeps_what_is_appended_in_order(void **state)
 {
     (void)state;
-    enum { SIZE = 200000 };
+    constexpr int SIZE = 200000;
     static uint8_t data[SIZE];
     for (size_t i = 0; i < SIZE; i++) {
         data[i] = (uint8_t)(i * 7 + i / 256);

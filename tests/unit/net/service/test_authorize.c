@@ -105,7 +105,7 @@ static void a_filtered_list_skips_no_readable_group(void **state)
 {
     (void)state;
     static const char *const names[] = {"a", "aa", "ab", "aba", "b", "ba", "bb", "c", "ca", "s"};
-    enum { COUNT = sizeof(names) / sizeof(names[0]) };
+    constexpr int COUNT = sizeof(names) / sizeof(names[0]);
     struct rf_member_table *table = sample_member_table();
     for (size_t i = 0; i < COUNT; i++) {
         if (i % 4 != 0) {

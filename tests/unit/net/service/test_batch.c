@@ -58,7 +58,7 @@ static void a_batch_yields_and_ends_with_the_owners_of_one_version(void **state)
 static void turns_stay_short_in_a_large_group_that_keeps_changing(void **state)
 {
     (void)state;
-    enum { MEMBERS = 3000 };
+    constexpr int MEMBERS = 3000;
     struct rf_member_table *table = sample_member_table();
     uint64_t hashes[RF_WIRE_KEYS_MAX];
     for (uint64_t i = 0; i < RF_WIRE_KEYS_MAX; i++) {

@@ -171,7 +171,8 @@ static void count_change(void *count, const struct rf_change *change)
 static void all_groups_together_have_a_limit_too(void **state)
 {
     (void)state;
-    enum { COUNT = 150000, ENTRY_SIZE_MIN = 100 };
+    constexpr int COUNT = 150000;
+    constexpr int ENTRY_SIZE_MIN = 100;
     for (uint64_t i = 1; i <= COUNT; i++) {
         char group[16];
         (void)snprintf(group, sizeof(group), "%u", (unsigned)i);

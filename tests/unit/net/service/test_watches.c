@@ -15,10 +15,8 @@
 #include "core/catalog/member_table.h"
 #include "net/protocol/binary/watch.h"
 
-enum {
-    PEERS = 64,
-    GROUPS = PEERS * RF_WATCHES_CONNECTION_MAX,
-};
+constexpr int PEERS = 64;
+constexpr int GROUPS = PEERS * RF_WATCHES_CONNECTION_MAX;
 
 static struct rf_server_counters counters;
 static struct rf_watches watches;
@@ -248,7 +246,8 @@ static void change_among_many_watched_groups_takes_one_round(void **state)
 static void expensive_group_is_paced_and_does_not_delay_a_cheap_one(void **state)
 {
     (void)state;
-    enum { WATCHERS = 10000, CHANGES = 3000 };
+    constexpr int WATCHERS = 10000;
+    constexpr int CHANGES = 3000;
     static struct rf_peer many[WATCHERS];
     for (unsigned i = 0; i < WATCHERS; i++) {
         watch(&many[i], 3);

@@ -447,7 +447,7 @@ static void put_difference(unsigned before, unsigned after, uint64_t token)
 static void a_token_never_comes_with_part_of_a_difference(void **state)
 {
     (void)state;
-    enum { MASKS_COUNT = 1 << MEMBERS_COUNT };
+    constexpr int MASKS_COUNT = 1 << MEMBERS_COUNT;
     unsigned seed = 1;
     unsigned mask = 0;
     size_t losses_count = 0;

@@ -21,7 +21,8 @@
 #include "net/store/history_file.h"
 #include "tests/support/failing_disk.h"
 
-enum { LINE_SIZE = 256, ID_SIZE_MAX = 20000 };
+constexpr int LINE_SIZE = 256;
+constexpr int ID_SIZE_MAX = 20000;
 
 /* Saves three messages. The one in the middle has an id of `id_size` bytes. */
 struct subject {
@@ -112,7 +113,8 @@ static bool is_kept(int dir_fd, const uint8_t *bytes, size_t size)
 static void a_flipped_bit_is_damage_and_a_torn_end_is_not(void **state)
 {
     (void)state;
-    enum { HEADER_SIZE = 5, SIZE = HEADER_SIZE + 3 * 11 };
+    constexpr int HEADER_SIZE = 5;
+    constexpr int SIZE = HEADER_SIZE + 3 * 11;
     char path[] = "/dev/shm/regfast-test-XXXXXX";
     assert_non_null(mkdtemp(path));
     const int dir_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -179,7 +181,9 @@ static void a_small_file_that_has_failed_is_retried_soon(void **state)
 
 /* ---- a large file, which is written in parts ---- */
 
-enum { PART_SIZE = 64 * 1024, CHANGES_COUNT = 1000, PARTS_COUNT_MIN = 7 };
+constexpr int PART_SIZE = 64 * 1024;
+constexpr int CHANGES_COUNT = 1000;
+constexpr int PARTS_COUNT_MIN = 7;
 
 /* The changes have the times 1, 2 and so on, and take about 500 bytes each. */
 static struct {

@@ -10,7 +10,8 @@
 #include "core/base/clock.h"
 #include "net/transport/handshakes.h"
 
-enum { SLOTS_COUNT = 4, CLIENTS_MAX = 16 };
+constexpr int SLOTS_COUNT = 4;
+constexpr int CLIENTS_MAX = 16;
 
 static struct rf_handshakes handshakes;
 static struct rf_prefix a, b;

@@ -9,7 +9,8 @@
 
 #include "net/transport/prefixes.h"
 
-enum { PREFIXES_COUNT = 9, CONNECTIONS_COUNT = 200 };
+constexpr int PREFIXES_COUNT = 9;
+constexpr int CONNECTIONS_COUNT = 200;
 
 /* Odd prefixes are IPv6 networks, in which each connection has an address of its own. */
 static struct rf_address address_of(unsigned connection)

@@ -170,7 +170,8 @@ static void *open_one(void *context)
 static void socket_goes_to_one_of_many_that_start_at_once(void **state)
 {
     (void)state;
-    enum { ROUNDS = 50, THREADS = 4 };
+    constexpr int ROUNDS = 50;
+    constexpr int THREADS = 4;
     for (int round = 0; round < ROUNDS; round++) {
         struct sockaddr_un address = {.sun_family = AF_UNIX};
         snprintf(address.sun_path, sizeof(address.sun_path), "%s", socket_path);

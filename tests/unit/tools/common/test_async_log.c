@@ -19,11 +19,9 @@
 #include "core/base/clock.h"
 #include "core/base/sanitizer.h"
 
-enum {
-    PIPE_SIZE = 4096,
-    LINES_COUNT = 20000, /* of 100 bytes: more than a pipe and the buffers hold */
-    TIMEOUT_MS = 50,
-};
+constexpr int PIPE_SIZE = 4096;
+constexpr int LINES_COUNT = 20000; /* of 100 bytes: more than a pipe and the buffers hold */
+constexpr int TIMEOUT_MS = 50;
 
 struct pipe_of_lines {
     struct rf_async_log *lines;
@@ -109,7 +107,7 @@ static void lines_before_a_crash_come_out(void **state)
     if (RF_HAS_ASAN || RF_HAS_TSAN) {
         skip(); /* they catch crashes themselves */
     }
-    enum { BEFORE_CRASH = 1000 };
+    constexpr int BEFORE_CRASH = 1000;
     int fds[2];
     assert_int_equal(pipe(fds), 0);
     pid_t child = fork();

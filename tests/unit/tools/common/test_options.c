@@ -10,7 +10,9 @@
 
 #include <cmocka.h>
 
-enum { SCOPE_MATCH = 1, SCOPE_REGISTER = 2, ARGUMENTS_MAX = 16 };
+constexpr int SCOPE_MATCH = 1;
+constexpr int SCOPE_REGISTER = 2;
+constexpr int ARGUMENTS_MAX = 16;
 
 static const char *const engines[] = {"auto", "uring", "epoll", nullptr};
 static bool verbose;

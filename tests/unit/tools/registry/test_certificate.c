@@ -9,7 +9,9 @@
 
 #include "tools/registry/certificate.h"
 
-enum { HOUR_S = 3600, DAY_S = 24 * HOUR_S, BEGIN_S = 1800000000 };
+constexpr int HOUR_S = 3600;
+constexpr int DAY_S = 24 * HOUR_S;
+constexpr int BEGIN_S = 1800000000;
 
 struct lines {
     int64_t now_s;

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-enum { ARGS_MAX = 16 };
+constexpr int ARGS_MAX = 16;
 
 /* Reads "registry" and the given arguments, up to NULL. */
 static int parse(struct rf_registry_config *config, struct rf_error *err, ...)

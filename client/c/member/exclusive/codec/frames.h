@@ -7,12 +7,11 @@
 
 #include "core/base/slice.h"
 
-enum {
-    RF_MAC_SIZE = 32,
-    RF_FRAME_PREFIX_SIZE = RF_MAC_SIZE + 4, /* The prefix has the previous MAC and the size. */
-    RF_FIRST_FRAME_SIZE_MAX = 2048,
-    RF_FRAME_DATA_SIZE_MAX = 64 * 1024,
-};
+constexpr int RF_MAC_SIZE = 32;
+/* The prefix has the previous MAC and the size. */
+constexpr int RF_FRAME_PREFIX_SIZE = RF_MAC_SIZE + 4;
+constexpr int RF_FIRST_FRAME_SIZE_MAX = 2048;
+constexpr int RF_FRAME_DATA_SIZE_MAX = 64 * 1024;
 
 /* This word stands for the empty secret. It is too short to be a real one. */
 #define RF_NO_SECRET "none"

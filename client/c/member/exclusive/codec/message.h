@@ -7,7 +7,7 @@
 #include "client/c/member/exclusive/codec/envelope.h"
 #include "client/c/member/exclusive/codec/frames.h"
 
-enum { RF_MESSAGE_PIECE_SIZE = 64 * 1024 };
+constexpr int RF_MESSAGE_PIECE_SIZE = 64 * 1024;
 
 /* A reply is the word with which a receiver ends a message. It is not authenticated. */
 enum rf_reply {

@@ -6,14 +6,12 @@
  */
 #include "client/c/member/exclusive/rules/private.h"
 
-enum {
-    /* The usual delay lets members that start together see each other. */
-    USUAL_BOOTSTRAP_DELAY_MS = 1000,
-    /* The long delay lets running members register again with a registry that has just started. */
-    LONG_BOOTSTRAP_DELAY_MS = 3000,
-    /* This many empty samples show that the group has no entries to try. */
-    ENOUGH_EMPTY_SAMPLES = 3,
-};
+/* The usual delay lets members that start together see each other. */
+constexpr int USUAL_BOOTSTRAP_DELAY_MS = 1000;
+/* The long delay lets running members register again with a registry that has just started. */
+constexpr int LONG_BOOTSTRAP_DELAY_MS = 3000;
+/* This many empty samples show that the group has no entries to try. */
+constexpr int ENOUGH_EMPTY_SAMPLES = 3;
 
 void rf_machine_expect_returns(struct rf_machine *machine)
 {

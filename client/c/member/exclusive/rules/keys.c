@@ -4,13 +4,11 @@
  */
 #include "client/c/member/exclusive/rules/private.h"
 
-enum {
-    /* Each used position splits a span, and so adds two labels. */
-    RESET_LABELS_MAX = 2 * RF_USED_MAX,
-    /* This bounds the labels of all resets together. They fill about a quarter of the largest
-       envelope. */
-    LABELS_MAX = 2 * RESET_LABELS_MAX,
-};
+/* Each used position splits a span, and so adds two labels. */
+constexpr int RESET_LABELS_MAX = 2 * RF_USED_MAX;
+/* This bounds the labels of all resets together. They fill about a quarter of the largest
+   envelope. */
+constexpr int LABELS_MAX = 2 * RESET_LABELS_MAX;
 
 static void set_labels(struct rf_machine *machine, const struct rf_labels *labels)
 {

@@ -7,7 +7,7 @@
 #include "client/c/member/exclusive/rules/private.h"
 
 /* A peer is forgotten when it has been silent and not running for this many handover timeouts. */
-enum { PEER_LIFETIME_TIMEOUTS = 10 };
+constexpr int PEER_LIFETIME_TIMEOUTS = 10;
 
 void rf_machine_init(struct rf_machine *machine, const struct rf_machine_options *options,
                      const struct rf_machine_host *host, void *context)
@@ -331,7 +331,8 @@ void rf_machine_replied(struct rf_machine *machine, uint64_t now_ns, struct rf_o
 uint64_t rf_machine_clock_skew(const struct rf_machine *machine,
                                const struct rf_handover_envelope *envelope)
 {
-    enum { SECOND_US = 1000000, TOLERATED_SKEW_US = 5 * SECOND_US };
+    constexpr int SECOND_US = 1000000;
+    constexpr int TOLERATED_SKEW_US = 5 * SECOND_US;
     const uint64_t wall_us = machine->host->clock(machine->context);
     if (envelope->timestamp <= MAX(wall_us, machine->logical_clock) + TOLERATED_SKEW_US) {
         return 0;

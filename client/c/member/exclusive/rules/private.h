@@ -10,13 +10,11 @@
 #include "client/c/member/exclusive/rules/machine.h"
 #include "core/base/clock.h"
 
-enum {
-    /* An offer or an answer is aborted if it has no reply after this many retry intervals. */
-    RF_REPLY_INTERVALS = 5,
-    /* A member gives up on leaving, or on an application that hangs, after this many handover
-       timeouts without progress. */
-    RF_GIVE_UP_TIMEOUTS = 3,
-};
+/* An offer or an answer is aborted if it has no reply after this many retry intervals. */
+constexpr int RF_REPLY_INTERVALS = 5;
+/* A member gives up on leaving, or on an application that hangs, after this many handover
+   timeouts without progress. */
+constexpr int RF_GIVE_UP_TIMEOUTS = 3;
 
 /* A failing batch is halved only while it has more than this fraction of all positions. */
 #define RF_HALVED_SHARE_MIN (1.0 / (1 << 20))

@@ -16,7 +16,7 @@
 
 /* This bounds the unanswered questions. Each counts for at most a twentieth of the silence timeout,
  * so that silent members cannot keep the others from being asked. */
-enum { OPEN_QUESTIONS_MAX = 32 };
+constexpr int OPEN_QUESTIONS_MAX = 32;
 
 void rf_machine_add_missing(struct rf_machine *machine, const struct rf_set *keys,
                             enum rf_reset_reason reason, uint64_t delay_ns)

@@ -9,7 +9,7 @@
 #include "client/c/member/exclusive/values/heap.h"
 #include "core/placement/placement.h"
 
-enum { RF_MERGER_LEVELS = 32 };
+constexpr int RF_MERGER_LEVELS = 32;
 
 /* A range is an interval of key positions, with both ends included. */
 struct rf_range {

@@ -16,7 +16,7 @@
 
 #include "core/base/clock.h"
 
-enum { TIMEOUT_MS = 60000 };
+constexpr int TIMEOUT_MS = 60000;
 
 struct fixture {
     int fd; /* bound; it refuses until the test lets it listen */

@@ -21,11 +21,9 @@
 #include "tests/support/requests.h"
 #include "tests/support/sample_catalog.h"
 
-enum {
-    STREAM_SIZE = 256 * 1024,
-    REPLIES_SIZE = 4 * 1024 * 1024,
-    SMALL_ROOM = 16 * 1024, /* for tests of thousands of conversations */
-};
+constexpr int STREAM_SIZE = 256 * 1024;
+constexpr int REPLIES_SIZE = 4 * 1024 * 1024;
+constexpr int SMALL_ROOM = 16 * 1024; /* for tests of thousands of conversations */
 
 static struct rf_catalog *catalog;
 static struct rf_server_counters counters;
@@ -398,7 +396,7 @@ static void binary_runs_of_matches_answer_each_from_its_group(void **state)
 {
     (void)state;
     static const char *const groups[] = {"web", "big", "web", "wex", "gone"};
-    enum { COUNT = 1000 };
+    constexpr int COUNT = 1000;
     const char *names[COUNT];
     char keys[COUNT][16];
     struct rf_random random = {7};

@@ -19,13 +19,11 @@
 #include "core/catalog/member_table.h"
 #include "net/protocol/binary/watch_page.h"
 
-enum {
-    IDS = 600,
-    ID_SIZE = 180, /* so that all of them need several pages */
-    STEPS = 4000,
-    INSTANCE = 99,
-    REQUEST_ID = 5,
-};
+constexpr int IDS = 600;
+constexpr int ID_SIZE = 180; /* so that all of them need several pages */
+constexpr int STEPS = 4000;
+constexpr int INSTANCE = 99;
+constexpr int REQUEST_ID = 5;
 
 /* What somebody who reads the pages knows, by id number. */
 struct told {

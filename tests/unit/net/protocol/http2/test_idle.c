@@ -15,8 +15,14 @@
 #include "net/rpc/wait.h"
 #include "tests/support/sample_catalog.h"
 
-enum { DATA = 0, HEADERS = 1, RESET = 3, SETTINGS = 4, PING = 6, END_STREAM = 1, END_HEADERS = 4 };
-enum { WATCHES = 50 };
+constexpr int DATA = 0;
+constexpr int HEADERS = 1;
+constexpr int RESET = 3;
+constexpr int SETTINGS = 4;
+constexpr int PING = 6;
+constexpr int END_STREAM = 1;
+constexpr int END_HEADERS = 4;
+constexpr int WATCHES = 50;
 
 static struct rf_member_table *table;
 static struct rf_server_counters counters;

@@ -16,7 +16,7 @@
 #include "net/service/encode/encoder.h"
 #include "tests/support/sample_catalog.h"
 
-enum { TIMEOUT_MS = 60 * 1000 };
+constexpr int TIMEOUT_MS = 60 * 1000;
 
 static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
 

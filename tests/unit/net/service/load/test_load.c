@@ -15,7 +15,9 @@
 #include "net/service/load/balancers.h"
 #include "net/service/load/hot_keys.h"
 
-enum { GROUPS = 500, MEMBERS = 100 }; /* more than a worker can spread among */
+/* more than a worker can spread among */
+constexpr int GROUPS = 500;
+constexpr int MEMBERS = 100;
 
 static struct rf_member_table *table;
 static struct rf_catalog *catalog;
@@ -106,7 +108,7 @@ static struct rf_choice choose(struct rf_balancers *balancers, size_t group, uin
 static void a_full_memory_keeps_lookups_cheap_and_still_spreads_a_hot_key(void **state)
 {
     (void)state;
-    enum { ROUNDS = 200 };
+    constexpr int ROUNDS = 200;
     static const char *const zones[] = {"", "large"};
     struct rf_random random = {1};
     for (size_t zone = 0; zone < 2; zone++) {
@@ -134,7 +136,8 @@ static void a_full_memory_keeps_lookups_cheap_and_still_spreads_a_hot_key(void *
 static void a_costly_search_for_a_zone_soon_gets_an_index(void **state)
 {
     (void)state;
-    enum { SEARCHED_GROUPS = 20, LOOKUPS = 100 };
+    constexpr int SEARCHED_GROUPS = 20;
+    constexpr int LOOKUPS = 100;
     struct rf_balancers balancers = {};
     size_t work = 0;
     for (size_t group = SEARCHED_GROUPS; group < GROUPS; group++) {

@@ -13,7 +13,11 @@
 
 #include "core/base/clock.h"
 
-enum { TIMEOUT_MS = 1000 * 1000, KEYS_COUNT = 256, CALLS_MAX = 16, PENDING = 1, CONFLICT = 2 };
+constexpr int TIMEOUT_MS = 1000 * 1000;
+constexpr int KEYS_COUNT = 256;
+constexpr int CALLS_MAX = 16;
+constexpr int PENDING = 1;
+constexpr int CONFLICT = 2;
 
 static struct rf_etcd_batcher batcher;
 static uint64_t now_ns;               /* before all parts, unless a test advances it */

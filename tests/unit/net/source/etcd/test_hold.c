@@ -12,7 +12,7 @@
 
 #include "core/lease/rules.h"
 
-enum { TTL_S = 10 };
+constexpr int TTL_S = 10;
 
 static const struct rf_etcd_keys no_keys;
 static struct rf_etcd_gaps gaps;

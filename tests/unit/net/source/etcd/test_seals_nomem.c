@@ -16,7 +16,11 @@
 #include "net/source/etcd/seals.h"
 #include "tests/support/failing_alloc.h"
 
-enum { REGISTRIES = 3, MEMBERS = 6, SEAL = MEMBERS, REVISIONS_MAX = 4000, NOT_PUBLISHED = -1 };
+constexpr int REGISTRIES = 3;
+constexpr int MEMBERS = 6;
+constexpr int SEAL = MEMBERS;
+constexpr int REVISIONS_MAX = 4000;
+constexpr int NOT_PUBLISHED = -1;
 
 /* The state of etcd at each revision, for the one group. Each revision changes one key. */
 static struct revision {

@@ -148,7 +148,8 @@ static const struct store embedded_store = {embedded_open,   embedded_close,  em
 
 /* ---- leases in etcd ---- */
 
-enum { ETCD_LEASES_MAX = 4096, PRESENCE_TTL_S = 5 };
+constexpr int ETCD_LEASES_MAX = 4096;
+constexpr int PRESENCE_TTL_S = 5;
 
 static struct {
     struct rf_etcd_store *keys; /* stands for etcd itself, and for each registry's copy */

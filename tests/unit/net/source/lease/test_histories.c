@@ -17,7 +17,9 @@
 #include "core/base/random.h"
 #include "stores.h"
 
-enum { TTL_S = 9, SECONDS = 200, PROCESSES_COUNT = 2 };
+constexpr int TTL_S = 9;
+constexpr int SECONDS = 200;
+constexpr int PROCESSES_COUNT = 2;
 
 static const char *const addresses[] = {"10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"};
 static const char *const tokens[] = {"t", "u"};

@@ -287,7 +287,7 @@ static const struct scenario {
 };
 /* clang-format on */
 
-enum { SCENARIOS_COUNT = sizeof(scenarios) / sizeof(scenarios[0]) };
+constexpr int SCENARIOS_COUNT = sizeof(scenarios) / sizeof(scenarios[0]);
 
 static const struct store *store;
 

@@ -27,7 +27,10 @@
 
 #define FILE_NAME "registry.snapshot"
 
-enum { IDS_COUNT = 4, STEPS_COUNT = 6, FILE_SIZE_MAX = 4096, READERS_COUNT = 64 };
+constexpr int IDS_COUNT = 4;
+constexpr int STEPS_COUNT = 6;
+constexpr int FILE_SIZE_MAX = 4096;
+constexpr int READERS_COUNT = 64;
 
 /* The weights of the running members "a" to "d", and their placements. */
 struct members {
