@@ -12,8 +12,8 @@
 #include <stdint.h>
 #include <time.h>
 
-#define RF_MS UINT64_C(1000000)
-#define RF_S UINT64_C(1000000000)
+constexpr uint64_t RF_MS = 1'000'000;
+constexpr uint64_t RF_S = 1'000'000'000;
 
 /* CLOCK_MONOTONIC, the default clock. It stops while the host is suspended. */
 uint64_t rf_clock_ns(void);

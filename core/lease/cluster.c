@@ -19,9 +19,9 @@
 #include "core/lease/private.h"
 #include "core/lease/rules.h"
 
-#define WAIT_MIN_NS (RF_WAIT_S_MIN * RF_S)
-#define WAIT_MAX_NS (RF_WAIT_S_MAX * RF_S)
-#define WARM_UP_NS (RF_LEASES_INCOMPLETE_S * RF_S)
+constexpr uint64_t WAIT_MIN_NS = RF_WAIT_S_MIN * RF_S;
+constexpr uint64_t WAIT_MAX_NS = RF_WAIT_S_MAX * RF_S;
+constexpr uint64_t WARM_UP_NS = RF_LEASES_INCOMPLETE_S * RF_S;
 
 /* Workers rely on a confirmation for at most this long, so they stop soon if the table does. */
 constexpr int CONFIRMATION_MS = 500;

@@ -35,4 +35,4 @@ RfPeer__Drain rf_mark_record_encode(const struct rf_mark_record *record);
 struct rf_mark_record rf_mark_record_decode(const RfPeer__Drain *message);
 
 /* Untrusted clock values and version numbers must be below this, so that sums cannot overflow. */
-#define RF_LEASE_NUMBER_MAX (UINT64_C(1) << 62)
+constexpr uint64_t RF_LEASE_NUMBER_MAX = UINT64_C(1) << 62;

@@ -17,7 +17,7 @@
 #include "core/lease/private.h"
 #include "core/lease/rules.h"
 
-#define HOUR_NS (3600 * RF_S)
+constexpr uint64_t HOUR_NS = 3600 * RF_S;
 #define ABSENT_NS (24 * HOUR_NS * RF_MARK_ABSENT_DAYS_MAX)
 /* While a member runs, the deadline of its mark is extended in steps of about this length. The
  * steps are long because each extension is sent to the peers and saved to disk. */

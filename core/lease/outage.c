@@ -12,7 +12,7 @@
 
 /* A client that finds no majority elsewhere comes back with its next renewal. A second PUT within
  * this time may still belong to its first search. */
-#define STAY_NS (2 * RF_S)
+constexpr uint64_t STAY_NS = 2 * RF_S;
 
 /* ---- counting ---- */
 

@@ -31,9 +31,9 @@
 #include "core/probing/evidence.h"
 #include "core/value/record.h"
 
-#define RF_LEASES_SILENCE_NS (RF_LEASES_SILENCE_MS * RF_MS)
+constexpr uint64_t RF_LEASES_SILENCE_NS = RF_LEASES_SILENCE_MS * RF_MS;
 /* How long a peer's backlog is remembered. It spans a stream that times out and is opened again. */
-#define RF_LEASES_BACKLOG_NS (10 * RF_S)
+constexpr uint64_t RF_LEASES_BACKLOG_NS = 10 * RF_S;
 
 /* A table is created when a peer mentions its run, which can be before the run's first
  * heartbeat arrives. The 32 extra slots hold such tables, so that they do not evict tables that

@@ -15,7 +15,7 @@
 constexpr int TOMBSTONE_MARGIN_S = 60;
 
 /* A smaller instance number is a counter, and not a Unix time in milliseconds. */
-#define START_MS_MIN UINT64_C(1000000000000)
+constexpr uint64_t START_MS_MIN = 1'000'000'000'000;
 
 /* ---- which instance is listed, and its health ---- */
 

@@ -29,7 +29,7 @@ constexpr int RF_HISTOGRAM_PPM = 1000 * 1000;
 /*
  * The largest value with a bucket. Larger values go to `over_range`, and read back as the maximum.
  */
-#define RF_HISTOGRAM_VALUE_MAX ((UINT64_C(1) << RF_HISTOGRAM_RANGE_BITS) - 1)
+constexpr uint64_t RF_HISTOGRAM_VALUE_MAX = (UINT64_C(1) << RF_HISTOGRAM_RANGE_BITS) - 1;
 
 /* About 30 KiB. Cache-line aligned to prevent false sharing: embed it, or use aligned_alloc. */
 struct rf_histogram {

@@ -53,7 +53,7 @@ enum rf_member_state : uint8_t {
 constexpr int RF_MEMBER_STATES_COUNT = RF_MEMBER_DRAINING + 1;
 
 /* JSON numbers are exact up to this value. */
-#define RF_FENCING_TOKEN_MAX ((UINT64_C(1) << 53) - 1)
+constexpr uint64_t RF_FENCING_TOKEN_MAX = (UINT64_C(1) << 53) - 1;
 #define RF_LEASE_INSTANCE_MAX RF_FENCING_TOKEN_MAX
 #define RF_LOAD_MAX RF_FENCING_TOKEN_MAX
 

@@ -6,7 +6,7 @@
 #include "core/base/clock.h"
 #include "core/base/map.h"
 
-#define RECALLED (UINT64_C(1) << 63)
+constexpr uint64_t RECALLED = UINT64_C(1) << 63;
 
 /* The version is stored first and loaded last, so a reader never pairs it with a later time. */
 void rf_renewals_confirm(struct rf_renewals *renewals, uint64_t version, uint64_t until_ns)

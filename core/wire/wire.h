@@ -135,7 +135,7 @@ static inline struct rf_slice rf_wire_name_at(const uint8_t *at)
 /* ---- group versions ---- */
 
 /* A group that has a fencing token sends it as its version, with this bit set. */
-#define RF_WIRE_VERSION_IS_TOKEN (UINT64_C(1) << 63)
+constexpr uint64_t RF_WIRE_VERSION_IS_TOKEN = UINT64_C(1) << 63;
 
 static inline uint64_t rf_wire_version(uint64_t version, uint64_t fencing_token)
 {

@@ -13,6 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "core/base/clock.h"
 #include "core/base/duration.h"
 #include "core/base/error.h"
 
@@ -114,8 +115,8 @@ extern const char *const rf_gossip_profile_names[RF_GOSSIP_PROFILES_COUNT + 1];
 /* ---- macros for the state machines' configuration ---- */
 
 /* The factor from a table value to its field's unit, and the field's name. */
-#define RF_SETTING_UNIT_NS UINT64_C(1000000)
-#define RF_SETTING_UNIT_NUMBER UINT64_C(1)
+constexpr uint64_t RF_SETTING_UNIT_NS = RF_MS;
+constexpr uint64_t RF_SETTING_UNIT_NUMBER = 1;
 #define RF_SETTING_FIELD_NS(name) name##_ns
 #define RF_SETTING_FIELD_NUMBER(name) name
 

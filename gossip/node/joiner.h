@@ -35,6 +35,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "core/base/clock.h"
 #include "core/base/error.h"
 #include "core/base/log.h"
 #include "core/base/random.h"
@@ -45,13 +46,13 @@
 #include "gossip/node/seed_count.h"
 #include "gossip/serf/serf.h"
 
-#define RF_JOIN_PAUSE_MIN_NS UINT64_C(1000000000)
-#define RF_JOIN_PAUSE_MAX_NS UINT64_C(30000000000) /* Serf's retry interval */
+constexpr uint64_t RF_JOIN_PAUSE_MIN_NS = RF_S;
+constexpr uint64_t RF_JOIN_PAUSE_MAX_NS = 30 * RF_S; /* Serf's retry interval */
 /* A node without seeds tries its previous nodes for this long, then forms a new cluster. */
-#define RF_JOIN_RECALL_NS UINT64_C(3000000000)
+constexpr uint64_t RF_JOIN_RECALL_NS = 3 * RF_S;
 /* Delay per live member, which bounds the rate of attempts in the cluster. */
-#define RF_JOIN_SHARE_MIN_NS UINT64_C(20000000)
-#define RF_JOIN_SHARE_MAX_NS UINT64_C(200000000)
+constexpr uint64_t RF_JOIN_SHARE_MIN_NS = 20 * RF_MS;
+constexpr uint64_t RF_JOIN_SHARE_MAX_NS = 200 * RF_MS;
 
 /* this node's addresses: advertised, bound, and found through seeds */
 constexpr int RF_JOIN_OWN_MAX = 8;

@@ -17,10 +17,10 @@
 #include "gossip/node/node.h"
 
 /* The first list may come from another new registry, so the replies of other seeds count too. */
-#define OTHER_SEEDS_WAIT_NS (2 * RF_S)
+constexpr uint64_t OTHER_SEEDS_WAIT_NS = 2 * RF_S;
 /* Packets and peer streams are for a predecessor at this address. They wait this long for the
  * seeds, and are then answered, because their senders may be the only way into the cluster. */
-#define CONTACT_WAIT_NS RF_S
+constexpr uint64_t CONTACT_WAIT_NS = RF_S;
 
 static bool is_running(const struct rf_push_node_state *node)
 {

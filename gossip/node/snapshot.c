@@ -9,9 +9,10 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 #include "gossip/node/node.h"
 
-#define HANDOVER_NS UINT64_C(500000000) /* Serf's flush interval */
+constexpr uint64_t HANDOVER_NS = 500 * RF_MS; /* Serf's flush interval */
 
 static void lose(struct rf_driver_snapshot *snapshot)
 {

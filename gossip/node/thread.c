@@ -27,11 +27,11 @@ constexpr int BATCHES_DUE_MAX = 8192 / RF_RECEIVER_BATCH;
 #define DUE_MAX_NS                                                                 \
     UINT64_C(100000000) /* time limit for reading them: a fifth of a probe timeout \
                          */
-#define LOST_EVERY_NS UINT64_C(1000000000) /* reads of the kernel's drop counter */
+constexpr uint64_t LOST_EVERY_NS = RF_S; /* reads of the kernel's drop counter */
 
-#define ADVERTISE_EVERY_NS UINT64_C(1000000000) /* polls of the host's address: 10 us each */
-#define ACCEPT_PAUSE_NS UINT64_C(100000000)     /* back off when out of descriptors */
-#define RESYNC_PAUSE_NS UINT64_C(100000000)     /* back off when out of memory */
+constexpr uint64_t ADVERTISE_EVERY_NS = RF_S;     /* polls of the host's address: 10 us each */
+constexpr uint64_t ACCEPT_PAUSE_NS = 100 * RF_MS; /* back off when out of descriptors */
+constexpr uint64_t RESYNC_PAUSE_NS = 100 * RF_MS; /* back off when out of memory */
 
 /* epoll keys, besides those of stream slots. */
 #define KEY_UDP UINT64_MAX

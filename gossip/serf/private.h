@@ -23,8 +23,8 @@
 
 /* Lamport times grow by one per message, so legitimate values stay far below 2^63. Above that only
  * steps of up to 2^32 are accepted, which keeps the clocks from being exhausted. */
-#define RF_SERF_LTIME_TRUSTED (UINT64_C(1) << 63)
-#define RF_SERF_LTIME_STEP_MAX (UINT64_C(1) << 32)
+constexpr uint64_t RF_SERF_LTIME_TRUSTED = UINT64_C(1) << 63;
+constexpr uint64_t RF_SERF_LTIME_STEP_MAX = UINT64_C(1) << 32;
 
 /* The SWIM layer's user queues, in order of priority. */
 enum { RF_QUEUE_INTENTS, RF_QUEUE_QUERIES, RF_QUEUE_EVENTS };

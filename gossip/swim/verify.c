@@ -15,10 +15,12 @@
 #include "core/base/clock.h"
 #include "gossip/swim/private.h"
 
-#define WAIT_NS (2500 * RF_MS)
-#define DURATION_MIN_NS (2900 * RF_MS) /* leaves time for the exchanges that follow the wait */
-#define DURATION_MAX_NS (60 * RF_S)    /* a node may refute every suspicion, but answer no probe */
-#define STEP_NS (20 * RF_MS)
+constexpr uint64_t WAIT_NS = 2500 * RF_MS;
+/* leaves time for the exchanges that follow the wait */
+constexpr uint64_t DURATION_MIN_NS = 2900 * RF_MS;
+/* a node may refute every suspicion, but answer no probe */
+constexpr uint64_t DURATION_MAX_NS = 60 * RF_S;
+constexpr uint64_t STEP_NS = 20 * RF_MS;
 
 constexpr int REGISTRIES_MAX = 8; /* partners of one round of exchanges */
 

@@ -32,7 +32,7 @@ constexpr int SWEEP_INTERVAL_MS = 1000;
 constexpr int REBUILD_WINDOW_S = 60;
 constexpr int OWN_RING = RF_GROUP_WITHOUT_MAX;
 
-#define REQUIRED_RANK (UINT64_C(1) << 63) /* the lowest of a ring that lookups need */
+constexpr uint64_t REQUIRED_RANK = UINT64_C(1) << 63; /* the lowest of a ring that lookups need */
 
 struct victim {
     struct rf_member_table_group *group;

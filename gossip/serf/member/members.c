@@ -5,10 +5,11 @@
 #include <stdlib.h>
 
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 #include "core/base/grow.h"
 #include "gossip/serf/private.h"
 
-#define RESYNC_PAUSE_NS UINT64_C(1000000000) /* after a failed allocation */
+constexpr uint64_t RESYNC_PAUSE_NS = RF_S; /* after a failed allocation */
 
 const char *rf_serf_status_name(enum rf_serf_status status)
 {

@@ -12,7 +12,7 @@ constexpr int RESPONDERS_CAPACITY_MIN = 64;
 constexpr int QUERY_PENDING = 1;
 
 /* Distinguishes a node's ack from its response. */
-#define ACK_MARK UINT64_C(0x5bd1e9955bd1e995)
+constexpr uint64_t ACK_MARK = 0x5bd1e9955bd1e995;
 
 /* ---- the set of responders ---- */
 
