@@ -42,7 +42,7 @@ static int measure(const struct rf_bench_options *options, const struct rf_bench
 {
     struct rf_bench_target target = {.access = options->access};
     struct rf_bench_calls_result result;
-    (void)snprintf(target.server, sizeof(target.server), "%s", options->load.server);
+    snprintf(target.server, sizeof(target.server), "%s", options->load.server);
     int code = rf_bench_workload_init(&target.workload, &options->workload, err);
     if (code == 0) {
         code = rf_bench_target_prepare(&target, options->check, err);
@@ -79,12 +79,12 @@ int rf_bench_command_client(struct rf_bench_context *context)
     int code = 0;
     for (size_t i = 0; code == 0 && i < count && !rf_bench_is_interrupted(); i++) {
         if (load->progress != nullptr) {
-            (void)fprintf(load->progress, "\rmeasuring row %zu of %zu", i + 1, count);
+            fprintf(load->progress, "\rmeasuring row %zu of %zu", i + 1, count);
         }
         code = measure(options, &rows[i], results, &err);
     }
     if (load->progress != nullptr) {
-        (void)fputs("\r\033[K", load->progress);
+        fputs("\r\033[K", load->progress);
     }
     if (code < 0) {
         json_decref(results);

@@ -37,7 +37,7 @@ static void add_cpus(struct arguments *arguments, const struct rf_bench_options 
                                  options->load.cpus[i]);
     }
     add_option(arguments, "cpu", text);
-    (void)snprintf(text, sizeof(text), "%d", options->server_cpu_number);
+    snprintf(text, sizeof(text), "%d", options->server_cpu_number);
     add_option(arguments, "server-cpu",
                options->server_cpu_number == RF_BENCH_NO_CPU ? "none" : text);
 }

@@ -29,7 +29,7 @@ int rf_bench_find_registry(struct rf_bench_options *options, struct rf_error *er
 int rf_bench_fail(const struct rf_error *err)
 {
     (void)fflush(stdout); /* keep the order of the two streams */
-    (void)fprintf(stderr, "regfast bench: %s\n", err->text);
+    fprintf(stderr, "regfast bench: %s\n", err->text);
     switch (err->code) {
     case -ECONNREFUSED:
     case -EHOSTUNREACH:
@@ -47,7 +47,7 @@ int rf_bench_end_printing(void)
     if (fflush(stdout) == 0 && ferror(stdout) == 0) {
         return RF_BENCH_OK;
     }
-    (void)fprintf(stderr, "regfast bench: standard output: cannot write\n");
+    fprintf(stderr, "regfast bench: standard output: cannot write\n");
     return RF_BENCH_FAILED;
 }
 
@@ -74,7 +74,7 @@ int rf_bench_print(struct rf_bench_context *context, const char *kind, json_t *f
     if (context->options.json) {
         /* Ten digits give two decimals for 40 million requests per second. */
         (void)json_dumpf(context->report, stdout, JSON_INDENT(2) | JSON_REAL_PRECISION(10));
-        (void)putchar('\n');
+        putchar('\n');
     }
     return rf_bench_end_printing() == RF_BENCH_OK &&
                    run_script(&context->options, kind, context->report)

@@ -91,7 +91,7 @@ static int run_rate(const struct rf_bench_options *options, enum rf_bench_protoc
     struct rf_bench_target target = {.pid = (pid_t)options->pid};
     struct rf_bench_workload_config workload = options->workload;
     workload.protocol = protocol;
-    (void)snprintf(target.server, sizeof(target.server), "%s", load->server);
+    snprintf(target.server, sizeof(target.server), "%s", load->server);
     struct rf_credentials credentials = {};
     workload.credentials = &credentials;
     target.access = options->access;
@@ -154,7 +154,7 @@ int rf_bench_command_members(struct rf_bench_context *context)
     if (code < 0) {
         return rf_bench_fail(&err);
     }
-    (void)printf("members=%u group=%s\n", config.members_count, config.group);
+    printf("members=%u group=%s\n", config.members_count, config.group);
     if (rf_bench_end_printing() != RF_BENCH_OK) {
         rf_bench_fake_members_free(fakes);
         return RF_BENCH_FAILED;

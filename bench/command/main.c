@@ -361,7 +361,7 @@ static int parse_numbers(const char *name, const char *text, uint64_t max, uint6
         }
         char one[24];
         size_t size = strcspn(at, ",");
-        (void)snprintf(one, sizeof(one), "%.*s", (int)(size < 20 ? size : 20), at);
+        snprintf(one, sizeof(one), "%.*s", (int)(size < 20 ? size : 20), at);
         int code = rf_options_parse_number(name, one, 0, max, &ret_numbers[count], err);
         if (code < 0) {
             return code;
@@ -412,8 +412,8 @@ static enum rf_bench_engine choose_engine(void)
     struct rf_bench_io *io;
     const int code = rf_bench_io_new(RF_BENCH_URING, 1, false, &io, nullptr);
     if (code < 0) {
-        (void)fprintf(stderr, "regfast bench: using epoll, because io_uring is unavailable: %s\n",
-                      rf_strerror(code));
+        fprintf(stderr, "regfast bench: using epoll, because io_uring is unavailable: %s\n",
+                rf_strerror(code));
         return RF_BENCH_EPOLL;
     }
     rf_bench_io_free(io);
@@ -463,7 +463,7 @@ static int complete_address(uint32_t scope, struct rf_error *err)
         variable[0] != '\0') {
         *address = variable;
     }
-    (void)snprintf(text, sizeof(text), "%.*s", (int)strcspn(*address, ", "), *address);
+    snprintf(text, sizeof(text), "%.*s", (int)strcspn(*address, ", "), *address);
     int code = rf_host_port_parse(text, is_gossip ? GOSSIP_PORT : REGISTRY_PORT, &parsed, err);
     if (code == 0) {
         *address = rf_host_port_format(&parsed, text);
@@ -515,14 +515,14 @@ static const struct command *find_command(const char *name)
 
 static void print_help(const struct command *command)
 {
-    (void)printf("usage: regfast bench %s [OPTION]...\n\n", command->name);
+    printf("usage: regfast bench %s [OPTION]...\n\n", command->name);
     rf_options_print_text(command->help, 0, stdout);
     if (command->lookups != nullptr) {
-        (void)printf("\nRows:\n%s", command->lookups->rows);
+        printf("\nRows:\n%s", command->lookups->rows);
     }
-    (void)printf("\nOptions:\n");
+    printf("\nOptions:\n");
     rf_options_print(&options, command->scope, stdout);
-    (void)printf("\n");
+    printf("\n");
     rf_options_print_text("Exit status: 0 success, 1 the benchmark failed or saw errors, 2 usage "
                           "error, 4 no server answers, 130 interrupted.",
                           0, stdout);
@@ -530,7 +530,7 @@ static void print_help(const struct command *command)
 
 static int fail_usage(const char *text)
 {
-    (void)fprintf(stderr, "regfast bench: %s\n", text);
+    fprintf(stderr, "regfast bench: %s\n", text);
     return RF_BENCH_USAGE;
 }
 
@@ -613,7 +613,7 @@ int main(int argc, char **argv)
         return rf_bench_end_printing();
     }
     if (values.version) {
-        (void)printf("regfast bench %s\n", RF_VERSION);
+        printf("regfast bench %s\n", RF_VERSION);
         return rf_bench_end_printing();
     }
     if (count > 1) {
@@ -630,7 +630,7 @@ int main(int argc, char **argv)
     }
     const int status = run(command, &context);
     if (rf_bench_is_interrupted()) {
-        (void)fprintf(stderr, "regfast bench: interrupted\n");
+        fprintf(stderr, "regfast bench: interrupted\n");
         return RF_BENCH_INTERRUPTED;
     }
     return status;

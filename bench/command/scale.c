@@ -67,8 +67,8 @@ static int measure(struct rf_bench_scale_results *results, struct rf_error *err)
         const uint32_t round = i / count;
         const size_t subject = subjects[(round + i) % count];
         char title[RF_BENCH_NAME_SIZE];
-        (void)snprintf(title, sizeof(title), "round %u/%u, %s", round + 1, results->rounds,
-                       results->models[subject].name);
+        snprintf(title, sizeof(title), "round %u/%u, %s", round + 1, results->rounds,
+                 results->models[subject].name);
         code = rf_bench_scale_round(results->config, &results->models[subject], title,
                                     results->figures[subject][round], err);
     }

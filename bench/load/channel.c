@@ -301,7 +301,7 @@ void rf_bench_channel_describe(const struct rf_bench_channel *channel,
     if (channel->ssl != nullptr) {
         const char *group =
             SSL_group_to_name(channel->ssl, (int)SSL_get_negotiated_group(channel->ssl));
-        (void)snprintf(text, RF_BENCH_TLS_TEXT_SIZE, "%s %s", group != nullptr ? group : "unknown",
-                       SSL_get_cipher_name(channel->ssl));
+        snprintf(text, RF_BENCH_TLS_TEXT_SIZE, "%s %s", group != nullptr ? group : "unknown",
+                 SSL_get_cipher_name(channel->ssl));
     }
 }

@@ -80,10 +80,9 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     return 0;
 }
 
-static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream, const uint8_t *data,
+static int on_data(nghttp2_session *session, uint8_t, int32_t stream, const uint8_t *data,
                    size_t size, void *user)
 {
-    (void)flags;
     struct rf_bench_grpc *grpc = user;
     struct call *call = nghttp2_session_get_stream_user_data(session, stream);
     size = MIN(size, sizeof(grpc->messages[0]) - call->received_size);

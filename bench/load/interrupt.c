@@ -7,9 +7,8 @@
 
 static atomic_bool is_interrupted;
 
-static void on_interrupt(int number)
+static void on_interrupt(int)
 {
-    (void)number;
     is_interrupted = true;
 }
 

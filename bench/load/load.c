@@ -87,17 +87,17 @@ static bool has_failed(const struct run *run)
 static bool open_barrier(struct run *run)
 {
     struct rf_bench_shared *shared = &run->shared;
-    (void)pthread_mutex_lock(&shared->mutex);
+    pthread_mutex_lock(&shared->mutex);
     while (shared->ready_count < run->started) {
-        (void)pthread_cond_wait(&shared->changed, &shared->mutex);
+        pthread_cond_wait(&shared->changed, &shared->mutex);
     }
     bool is_open = !has_failed(run);
     shared->start_ns = rf_clock_ns() + START_IN_NS;
     shared->measure_ns = shared->start_ns + run->config->warmup_ns;
     shared->stop_ns = shared->measure_ns + run->config->duration_ns;
     shared->barrier = is_open ? RF_BENCH_BARRIER_OPEN : RF_BENCH_BARRIER_ABANDON;
-    (void)pthread_cond_broadcast(&shared->changed);
-    (void)pthread_mutex_unlock(&shared->mutex);
+    pthread_cond_broadcast(&shared->changed);
+    pthread_mutex_unlock(&shared->mutex);
     return is_open;
 }
 
@@ -231,15 +231,15 @@ static void print_progress(const struct run *run, uint64_t now_ns, uint64_t *las
     const char *phase = now_ns < run->shared.measure_ns ? "warming up" : "measuring";
     uint64_t end_ns =
         now_ns < run->shared.measure_ns ? run->shared.measure_ns : run->shared.stop_ns;
-    (void)fprintf(run->config->progress, "\r\033[K%u x %u: %s, %.1f s left, %.0f/s",
-                  run->config->connections, run->config->depth, phase,
-                  end_ns > now_ns ? (double)(end_ns - now_ns) / 1e9 : 0.0,
-                  (double)(answered - *last_answered) / seconds);
+    fprintf(run->config->progress, "\r\033[K%u x %u: %s, %.1f s left, %.0f/s",
+            run->config->connections, run->config->depth, phase,
+            end_ns > now_ns ? (double)(end_ns - now_ns) / 1e9 : 0.0,
+            (double)(answered - *last_answered) / seconds);
     const struct rf_bench_series *series = &run->shared.series;
     if (series->closed_count > 0) {
         const struct bench_second *last = &series->seconds[series->closed_count - 1];
-        (void)fprintf(run->config->progress, ", p99 %.0f us, max %.0f us",
-                      (double)last->p99_ns / 1000, (double)last->max_ns / 1000);
+        fprintf(run->config->progress, ", p99 %.0f us, max %.0f us", (double)last->p99_ns / 1000,
+                (double)last->max_ns / 1000);
     }
     (void)fflush(run->config->progress);
     *last_ns = now_ns;
@@ -272,7 +272,7 @@ static void watch(struct run *run)
     }
     run->last = take_sample(run);
     if (run->config->progress != nullptr) {
-        (void)fputs("\r\033[K", run->config->progress);
+        fputs("\r\033[K", run->config->progress);
     }
 }
 

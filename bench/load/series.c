@@ -33,7 +33,7 @@ void rf_bench_series_add(struct rf_bench_series *series, uint32_t second, uint64
                          const struct rf_histogram *latencies)
 {
     RF_ASSERT(second < series->count);
-    (void)pthread_mutex_lock(&series->mutex);
+    pthread_mutex_lock(&series->mutex);
     if (series->latencies[second] == nullptr) {
         series->latencies[second] =
             RF_MUST(aligned_alloc(alignof(struct rf_histogram), sizeof(*latencies)));
@@ -41,7 +41,7 @@ void rf_bench_series_add(struct rf_bench_series *series, uint32_t second, uint64
     }
     rf_histogram_merge(series->latencies[second], latencies);
     series->seconds[second].answered += answered;
-    (void)pthread_mutex_unlock(&series->mutex);
+    pthread_mutex_unlock(&series->mutex);
 }
 
 void rf_bench_series_close(struct rf_bench_series *series, uint32_t end, uint64_t duration_ns)

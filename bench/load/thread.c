@@ -645,14 +645,14 @@ static void tear_down(struct loop *loop)
 /* Returns false if the run was abandoned. */
 static bool pass_barrier(struct rf_bench_shared *shared)
 {
-    (void)pthread_mutex_lock(&shared->mutex);
+    pthread_mutex_lock(&shared->mutex);
     shared->ready_count++;
-    (void)pthread_cond_broadcast(&shared->changed);
+    pthread_cond_broadcast(&shared->changed);
     while (shared->barrier == RF_BENCH_BARRIER_CLOSED) {
-        (void)pthread_cond_wait(&shared->changed, &shared->mutex);
+        pthread_cond_wait(&shared->changed, &shared->mutex);
     }
     bool is_open = shared->barrier == RF_BENCH_BARRIER_OPEN;
-    (void)pthread_mutex_unlock(&shared->mutex);
+    pthread_mutex_unlock(&shared->mutex);
     return is_open;
 }
 

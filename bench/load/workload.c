@@ -26,7 +26,7 @@ const char *rf_bench_authorization(const struct rf_credentials *credentials,
 {
     text[0] = '\0';
     if (credentials != nullptr && credentials->token[0] != '\0') {
-        (void)snprintf(text, RF_BENCH_AUTHORIZATION_SIZE, "Bearer %s", credentials->token);
+        snprintf(text, RF_BENCH_AUTHORIZATION_SIZE, "Bearer %s", credentials->token);
     }
     return text;
 }
@@ -45,8 +45,7 @@ const char *rf_bench_group(const struct rf_bench_workload_config *config, uint32
     if (config->groups_count <= 1) {
         return config->group;
     }
-    (void)snprintf(text, RF_NAME_SIZE_MAX + 1, "%s-%05u", config->group,
-                   number % config->groups_count);
+    snprintf(text, RF_NAME_SIZE_MAX + 1, "%s-%05u", config->group, number % config->groups_count);
     return text;
 }
 
@@ -135,20 +134,20 @@ static size_t encode_get(uint8_t *out, size_t out_size,
 {
     char escaped[ESCAPED_SIZE];
     char before[ESCAPED_SIZE + 32];
-    (void)snprintf(before, sizeof(before), "GET /v1/match/%s/", escape(group, escaped));
+    snprintf(before, sizeof(before), "GET /v1/match/%s/", escape(group, escaped));
     char query[ESCAPED_SIZE + 32] = "";
     if (config->zone != nullptr) {
-        (void)snprintf(query, sizeof(query), "?zone=%s%s", escape(config->zone, escaped),
-                       config->spread ? "&spread=true" : "");
+        snprintf(query, sizeof(query), "?zone=%s%s", escape(config->zone, escaped),
+                 config->spread ? "&spread=true" : "");
     } else if (config->spread) {
         strcpy(query, "?spread=true");
     }
     char value[RF_BENCH_AUTHORIZATION_SIZE];
     char after[sizeof(query) + sizeof(value) + 128];
     const bool has_token = rf_bench_authorization(config->credentials, value)[0] != '\0';
-    (void)snprintf(after, sizeof(after),
-                   "%s HTTP/1.1\r\nHost: localhost\r\nUser-Agent: regfast-bench%s%s\r\n\r\n", query,
-                   has_token ? "\r\nAuthorization: " : "", value);
+    snprintf(after, sizeof(after),
+             "%s HTTP/1.1\r\nHost: localhost\r\nUser-Agent: regfast-bench%s%s\r\n\r\n", query,
+             has_token ? "\r\nAuthorization: " : "", value);
     return encode_text(out, out_size, before, number, after);
 }
 

@@ -72,11 +72,9 @@ struct task {
 };
 
 /* The trapped call is not executed, and fails. */
-static void on_system_call(int signal_number, siginfo_t *info, void *context)
+static void on_system_call(int, siginfo_t *, void *context)
 {
     ucontext_t *interrupted = context;
-    (void)signal_number;
-    (void)info;
     system_calls++;
 #if defined(__x86_64__)
     interrupted->uc_mcontext.gregs[REG_RAX] = -ENOSYS;

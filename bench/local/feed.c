@@ -18,8 +18,8 @@ static const char group[] = "web";
 static void describe(const struct local_feed *feed, uint32_t number, char id[ID_SIZE],
                      char addr[ID_SIZE], struct rf_member *ret_member)
 {
-    (void)snprintf(id, ID_SIZE, "web-%u.example", number);
-    (void)snprintf(addr, ID_SIZE, "10.0.%u.%u:8080", number / 256, number % 256);
+    snprintf(id, ID_SIZE, "web-%u.example", number);
+    snprintf(addr, ID_SIZE, "10.0.%u.%u:8080", number / 256, number % 256);
     *ret_member = (struct rf_member){.id = id,
                                      .group = group,
                                      .addr = addr,

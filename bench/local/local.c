@@ -347,7 +347,7 @@ static int measure_set(const struct set *set, const struct plan *plan, struct re
     struct local_feed feed;
     struct regfast_reader *readers[THREADS_MAX] = {nullptr};
     *results = (struct results){};
-    (void)snprintf(results->set, sizeof(results->set), "%u x %u", set->members, set->replicas);
+    snprintf(results->set, sizeof(results->set), "%u x %u", set->members, set->replicas);
     rf_bench_micro_progress(results->set, "build", 1, 1);
     int code = local_feed_init(&feed, set->members, set->replicas, set->interval_ms, err);
     for (size_t i = 0; i < THREADS_MAX && code == 0; i++) {

@@ -58,8 +58,8 @@ json_t *rf_bench_environment_json(void)
     char cpu[128], kernel[128];
     struct utsname names = {};
     (void)uname(&names); /* fails only for a bad pointer */
-    (void)snprintf(kernel, sizeof(kernel), "%.32s %.80s", names.sysname, names.release);
-    (void)snprintf(cpu, sizeof(cpu), "%.32s CPU", names.machine);
+    snprintf(kernel, sizeof(kernel), "%.32s %.80s", names.sysname, names.release);
+    snprintf(cpu, sizeof(cpu), "%.32s CPU", names.machine);
     read_cpu_model(cpu, sizeof(cpu));
     double load_average = 0;
     const bool has_load = getloadavg(&load_average, 1) == 1;

@@ -184,9 +184,9 @@ bool rf_bench_report_run(const char *script, const char *kind, const char *forma
         (void)close(input);
     }
     if (error != 0) {
-        (void)fprintf(
-            stderr, "regfast bench: %s: %s; reports need /usr/bin/python3 (apt install python3)\n",
-            script, rf_strerror(-error));
+        fprintf(stderr,
+                "regfast bench: %s: %s; reports need /usr/bin/python3 (apt install python3)\n",
+                script, rf_strerror(-error));
         return false;
     }
     int status = 0;

@@ -32,14 +32,14 @@ double rf_bench_micro_median(double *values, size_t count)
 void rf_bench_micro_progress(const char *set, const char *step, size_t done, size_t all)
 {
     if (isatty(STDERR_FILENO) == 1) {
-        (void)fprintf(stderr, "\r\033[K%s: %s %zu/%zu", set, step, done, all);
+        fprintf(stderr, "\r\033[K%s: %s %zu/%zu", set, step, done, all);
     }
 }
 
 void rf_bench_micro_progress_end(void)
 {
     if (isatty(STDERR_FILENO) == 1) {
-        (void)fputs("\r\033[K", stderr);
+        fputs("\r\033[K", stderr);
     }
 }
 

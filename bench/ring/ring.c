@@ -381,7 +381,7 @@ static int measure_set(uint32_t members_count, uint32_t replicas, const struct p
                        struct result results[METHODS_COUNT], struct rf_error *err)
 {
     char set[32];
-    (void)snprintf(set, sizeof(set), "%u x %u", members_count, replicas);
+    snprintf(set, sizeof(set), "%u x %u", members_count, replicas);
     for (size_t m = 0; m < METHODS_COUNT; m++) {
         results[m] = (struct result){none, none, none, none, none, none, none, none};
     }
@@ -393,7 +393,7 @@ static int measure_set(uint32_t members_count, uint32_t replicas, const struct p
         code = rf_error_set(err, -ENOMEM, "%u members: out of memory", members_count);
     }
     for (uint32_t i = 0; code == 0 && i < members_count; i++) {
-        (void)snprintf(ids[i], ID_SIZE, "10.0.%u.%u:7370", i / 256, i % 256);
+        snprintf(ids[i], ID_SIZE, "10.0.%u.%u:7370", i / 256, i % 256);
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = replicas};
     }
     rf_bench_micro_progress(set, "build", 1, 1);

@@ -37,7 +37,7 @@ void rf_bench_cluster_fail(struct rf_bench_cluster *cluster, int code, const cha
         char text[RF_ERROR_TEXT_SIZE];
         va_list arguments;
         va_start(arguments, format);
-        (void)vsnprintf(text, sizeof(text), format, arguments);
+        vsnprintf(text, sizeof(text), format, arguments);
         va_end(arguments);
         (void)rf_error_set(&cluster->err, code, "%s", text);
     }
@@ -49,8 +49,7 @@ void rf_bench_cluster_start(struct rf_bench_cluster *cluster, const char *parent
 {
     cluster->progress_ns = rf_clock_ns();
     cluster->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
-    (void)snprintf(cluster->directory, sizeof(cluster->directory), "%s/regfast-bench-XXXXXX",
-                   parent);
+    snprintf(cluster->directory, sizeof(cluster->directory), "%s/regfast-bench-XXXXXX", parent);
     if (cluster->epoll_fd < 0 || mkdtemp(cluster->directory) == nullptr) {
         cluster->directory[0] = '\0';
         rf_bench_cluster_fail(cluster, -errno, "a directory in %s: %s; set another with -data-dir",
@@ -64,9 +63,9 @@ void rf_bench_cluster_spawn(struct rf_bench_cluster *cluster, size_t node,
                             const char *const options[])
 {
     char directory[PATH_MAX + 16], arguments[512];
-    (void)snprintf(directory, sizeof(directory), "%s/%zu", cluster->directory, node);
-    (void)snprintf(arguments, sizeof(arguments), "%s",
-                   cluster->arguments != nullptr ? cluster->arguments : "");
+    snprintf(directory, sizeof(directory), "%s/%zu", cluster->directory, node);
+    snprintf(arguments, sizeof(arguments), "%s",
+             cluster->arguments != nullptr ? cluster->arguments : "");
     const char *argv[ARGUMENTS_MAX + 1] = {cluster->program, "--data-dir", directory};
     size_t count = 3;
     for (size_t i = 0; options[i] != nullptr; i++) {
@@ -176,8 +175,8 @@ void rf_bench_cluster_add_leases(struct rf_bench_cluster *cluster, uint32_t coun
 const char *rf_bench_lease_addr(const struct rf_bench_lease *member,
                                 char ret_addr[RF_BENCH_NAME_SIZE])
 {
-    (void)snprintf(ret_addr, RF_BENCH_NAME_SIZE, "10.%u.%u.%u:%u", member->number >> 16 & 255,
-                   member->number >> 8 & 255, member->number & 255, member->port);
+    snprintf(ret_addr, RF_BENCH_NAME_SIZE, "10.%u.%u.%u:%u", member->number >> 16 & 255,
+             member->number >> 8 & 255, member->number & 255, member->port);
     return ret_addr;
 }
 
@@ -302,7 +301,7 @@ void rf_bench_cluster_notify(struct rf_bench_cluster *cluster, uint64_t watcher,
         return;
     }
     char text[RF_BENCH_NAME_SIZE];
-    (void)snprintf(text, sizeof(text), "%.*s", (int)addr.size, (const char *)addr.data);
+    snprintf(text, sizeof(text), "%.*s", (int)addr.size, (const char *)addr.data);
     const char *colon = strchr(text, ':');
     const uint32_t port = colon != nullptr ? (uint32_t)strtoul(colon + 1, nullptr, 10) : 1;
     uint32_t *known = &cluster->ports[watcher];

@@ -161,9 +161,9 @@ static void call_put(struct rf_bench_link *link)
 {
     const struct rf_bench_lease *member = link->member;
     char key[2 * RF_BENCH_NAME_SIZE + 2], value[2 * RF_BENCH_NAME_SIZE], addr[RF_BENCH_NAME_SIZE];
-    (void)snprintf(key, sizeof(key), "/%s/%s", member->group, member->id);
-    (void)snprintf(value, sizeof(value), "%s %u " RF_BENCH_META, rf_bench_lease_addr(member, addr),
-                   member->weight);
+    snprintf(key, sizeof(key), "/%s/%s", member->group, member->id);
+    snprintf(value, sizeof(value), "%s %u " RF_BENCH_META, rf_bench_lease_addr(member, addr),
+             member->weight);
     Etcd__Put put = ETCD__PUT__INIT;
     put.key = key;
     put.value = value;
@@ -228,8 +228,8 @@ static void send_renewal(struct rf_bench_link *link, struct rf_bench_lease *memb
 static void send_watch(struct rf_bench_link *link, const char *group, uint32_t watcher)
 {
     char first[RF_BENCH_NAME_SIZE + 2], end[RF_BENCH_NAME_SIZE + 2];
-    (void)snprintf(first, sizeof(first), "/%s/", group);
-    (void)snprintf(end, sizeof(end), "/%s0", group);
+    snprintf(first, sizeof(first), "/%s/", group);
+    snprintf(end, sizeof(end), "/%s0", group);
     Etcd__Create create = ETCD__CREATE__INIT;
     create.key = first;
     create.range_end = end;
@@ -261,7 +261,7 @@ static void take_events(struct rf_bench_link *link, const Etcd__WatchReply *repl
 
 static uint64_t take_status(struct rf_bench_cluster *cluster, const Etcd__StatusReply *reply)
 {
-    (void)snprintf(cluster->version, sizeof(cluster->version), "%s", reply->version);
+    snprintf(cluster->version, sizeof(cluster->version), "%s", reply->version);
     if (reply->header == nullptr || reply->leader == 0) {
         return NO_LEADER;
     }
@@ -330,7 +330,7 @@ static int on_header(nghttp2_session *http2, const nghttp2_frame *frame, const u
     if (strcmp((const char *)name, "grpc-status") == 0) {
         session->status = strtol((const char *)value, nullptr, 10);
     } else if (strcmp((const char *)name, "grpc-message") == 0) {
-        (void)snprintf(session->message, sizeof(session->message), "%s", (const char *)value);
+        snprintf(session->message, sizeof(session->message), "%s", (const char *)value);
     }
     return 0;
 }
@@ -410,8 +410,8 @@ static void close_link(struct rf_bench_link *link)
 static void format_url(char ret_url[RF_BENCH_NAME_SIZE], size_t node, bool is_peer)
 {
     const unsigned pid = (unsigned)getpid();
-    (void)snprintf(ret_url, RF_BENCH_NAME_SIZE, "http://127.%u.%u.%u:%zu", 128 + (pid >> 16 & 63),
-                   pid >> 8 & 255, pid & 255, FIRST_PORT + 2 * node + is_peer);
+    snprintf(ret_url, RF_BENCH_NAME_SIZE, "http://127.%u.%u.%u:%zu", 128 + (pid >> 16 & 63),
+             pid >> 8 & 255, pid & 255, FIRST_PORT + 2 * node + is_peer);
 }
 
 static void spawn_node(struct rf_bench_cluster *cluster, size_t node)
@@ -424,7 +424,7 @@ static void spawn_node(struct rf_bench_cluster *cluster, size_t node)
         size += (size_t)snprintf(peers + size, sizeof(peers) - size, "%sn%zu=%s", i > 0 ? "," : "",
                                  i, url);
     }
-    (void)snprintf(name, sizeof(name), "n%zu", node);
+    snprintf(name, sizeof(name), "n%zu", node);
     format_url(url, node, false);
     format_url(peer_url, node, true);
     /* clang-format off */
@@ -438,7 +438,7 @@ static void spawn_node(struct rf_bench_cluster *cluster, size_t node)
     };
     /* clang-format on */
     rf_bench_cluster_spawn(cluster, node, options);
-    (void)snprintf(cluster->nodes[node].addr, RF_BENCH_NAME_SIZE, "%s", url + strlen("http://"));
+    snprintf(cluster->nodes[node].addr, RF_BENCH_NAME_SIZE, "%s", url + strlen("http://"));
 }
 
 static void await_node(struct rf_bench_cluster *cluster, size_t index)

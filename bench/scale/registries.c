@@ -20,7 +20,7 @@ static void start_node(struct rf_bench_cluster *cluster, size_t index)
 {
     struct rf_bench_node *node = &cluster->nodes[index];
     char id[RF_BENCH_NAME_SIZE], port[16] = "";
-    (void)snprintf(id, sizeof(id), "bench-%zu", index);
+    snprintf(id, sizeof(id), "bench-%zu", index);
     char urls[RF_BENCH_NODES * (RF_BENCH_NAME_SIZE + 8)];
     for (size_t i = 0, size = 0; cluster->store != nullptr && i < RF_BENCH_NODES; i++) {
         size += (size_t)snprintf(urls + size, sizeof(urls) - size, "%shttp://%s", i > 0 ? "," : "",
@@ -42,7 +42,7 @@ static void start_node(struct rf_bench_cluster *cluster, size_t index)
                                      sizeof(node->peer_addr), &err) < 0)) {
         rf_bench_cluster_fail(cluster, err.code, "%s", err.text);
     }
-    (void)snprintf(node->addr, sizeof(node->addr), "127.0.0.1:%s", port);
+    snprintf(node->addr, sizeof(node->addr), "127.0.0.1:%s", port);
 }
 
 static void start(struct rf_bench_cluster *cluster)

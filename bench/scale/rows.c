@@ -50,8 +50,7 @@ static void begin_step(struct run *run, const char *step)
 {
     if (is_ok(run)) {
         run->step = step;
-        (void)fprintf(stderr, isatty(STDERR_FILENO) ? "\r\033[K%s: %s" : "%s: %s\n", run->title,
-                      step);
+        fprintf(stderr, isatty(STDERR_FILENO) ? "\r\033[K%s: %s" : "%s: %s\n", run->title, step);
     }
 }
 
@@ -131,7 +130,7 @@ static void await_members(struct run *run, size_t node)
 
 static const char *group_of(const struct run *run, uint32_t number, char name[RF_BENCH_NAME_SIZE])
 {
-    (void)snprintf(name, RF_BENCH_NAME_SIZE, "group-%05u", number % run->config->groups);
+    snprintf(name, RF_BENCH_NAME_SIZE, "group-%05u", number % run->config->groups);
     return name;
 }
 
@@ -142,10 +141,10 @@ static void register_next(struct run *run, const char *group)
     char name[RF_BENCH_NAME_SIZE];
     *member = (struct rf_bench_lease){
         .number = number, .port = FIRST_PORT, .weight = RF_REPLICAS_DEFAULT};
-    (void)snprintf(member->group, sizeof(member->group), "%s",
-                   group != nullptr ? group : group_of(run, number, name));
+    snprintf(member->group, sizeof(member->group), "%s",
+             group != nullptr ? group : group_of(run, number, name));
     /* As long as the name of a pod in Kubernetes. */
-    (void)snprintf(member->id, sizeof(member->id), "member-5c6f7b8d94-%08u", number);
+    snprintf(member->id, sizeof(member->id), "member-5c6f7b8d94-%08u", number);
     start_write(run, member);
 }
 

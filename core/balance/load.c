@@ -87,10 +87,10 @@ static void append_details(const struct rf_member *member, bool has_given,
         return;
     }
     const size_t size = strlen(text);
-    (void)snprintf(text + size, RF_LOAD_MOVE_TEXT_SIZE - size,
-                   has_given ? "; it gave away a load of %llu, the largest part to %s"
-                             : "; it took back a load of %llu, the largest part from %s",
-                   load, RF_QUOTED(end + 1));
+    snprintf(text + size, RF_LOAD_MOVE_TEXT_SIZE - size,
+             has_given ? "; it gave away a load of %llu, the largest part to %s"
+                       : "; it took back a load of %llu, the largest part from %s",
+             load, RF_QUOTED(end + 1));
 }
 
 const char *rf_load_describe_move(const struct rf_group *group, const struct rf_member *before,
@@ -102,10 +102,9 @@ const char *rf_load_describe_move(const struct rf_group *group, const struct rf_
     }
     const uint32_t old_count = rf_disabled_count(before->disabled_points, RF_DISABLED_POINTS_MAX);
     const uint32_t new_count = rf_disabled_count(after->disabled_points, RF_DISABLED_POINTS_MAX);
-    (void)snprintf(ret_text, RF_LOAD_MOVE_TEXT_SIZE,
-                   "%u points were disabled and now %u are, at a load of %" PRIu64
-                   " and a mean of %.0f",
-                   old_count, new_count, after->load, *mean * after->weight);
+    snprintf(ret_text, RF_LOAD_MOVE_TEXT_SIZE,
+             "%u points were disabled and now %u are, at a load of %" PRIu64 " and a mean of %.0f",
+             old_count, new_count, after->load, *mean * after->weight);
     append_details(after, new_count > old_count, ret_text);
     return ret_text;
 }

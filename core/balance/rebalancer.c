@@ -29,9 +29,9 @@ void rf_rebalancer_init(struct rf_rebalancer *rebalancer, const char *id, const 
                         uint32_t hold_rounds, uint64_t seed)
 {
     memset(rebalancer, 0, sizeof(*rebalancer));
-    (void)snprintf(rebalancer->id, sizeof(rebalancer->id), "%s", id);
-    (void)snprintf(rebalancer->disabled, sizeof(rebalancer->disabled), "%s",
-                   inherited != nullptr ? inherited : "");
+    snprintf(rebalancer->id, sizeof(rebalancer->id), "%s", id);
+    snprintf(rebalancer->disabled, sizeof(rebalancer->disabled), "%s",
+             inherited != nullptr ? inherited : "");
     rebalancer->hold_rounds = hold_rounds;
     rebalancer->inherited_share = INHERITED_SHARE;
     rebalancer->random.state = seed;
@@ -224,9 +224,9 @@ static void describe_move(struct rf_rebalancer *rebalancer, const struct rf_grou
             heaviest = point->load > heaviest.load ? *point : heaviest;
         }
     }
-    (void)snprintf(rebalancer->move, sizeof(rebalancer->move), "%" PRIu64 " %s",
-                   (uint64_t)MIN(total + 0.5, (double)RF_LOAD_MAX),
-                   rf_group_slot(group, (uint16_t)heaviest.peer)->id);
+    snprintf(rebalancer->move, sizeof(rebalancer->move), "%" PRIu64 " %s",
+             (uint64_t)MIN(total + 0.5, (double)RF_LOAD_MAX),
+             rf_group_slot(group, (uint16_t)heaviest.peer)->id);
 }
 
 static void decide(struct rf_rebalancer *rebalancer, const struct rf_group *group,

@@ -15,7 +15,7 @@ constexpr int POISON = 0xdb;
     /* Do not block if nothing reads standard error. */
     struct pollfd ready = {.fd = STDERR_FILENO, .events = POLLOUT};
     if (poll(&ready, 1, TIMEOUT_MS) > 0) {
-        (void)fprintf(stderr, "%s:%d: assertion failed: %s\n", file, line, condition);
+        fprintf(stderr, "%s:%d: assertion failed: %s\n", file, line, condition);
     }
     abort();
 }

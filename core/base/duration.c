@@ -85,7 +85,7 @@ const char *rf_duration_format(uint64_t ns, char ret_text[RF_DURATION_TEXT_SIZE]
     while (unit < &units[UNITS_COUNT - 1] && ns % unit->ns != 0) {
         unit++;
     }
-    (void)snprintf(ret_text, RF_DURATION_TEXT_SIZE, "%" PRIu64 "%s", ns / unit->ns,
-                   ns == 0 ? "" : unit->name);
+    snprintf(ret_text, RF_DURATION_TEXT_SIZE, "%" PRIu64 "%s", ns / unit->ns,
+             ns == 0 ? "" : unit->name);
     return ret_text;
 }

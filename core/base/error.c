@@ -14,7 +14,7 @@ int rf_error_set_text(struct rf_error *err, int code, const char *format, ...)
         va_list args;
         va_start(args, format);
         err->code = code;
-        (void)vsnprintf(err->text, sizeof(err->text), format, args); /* truncation is acceptable */
+        vsnprintf(err->text, sizeof(err->text), format, args); /* truncation is acceptable */
         va_end(args);
     }
     return code;
@@ -30,7 +30,7 @@ int rf_error_prefix_text(struct rf_error *err, int code, const char *format, ...
         int used = vsnprintf(text, sizeof(text), format, args);
         va_end(args);
         if (used >= 0 && (size_t)used < sizeof(text)) {
-            (void)snprintf(text + used, sizeof(text) - (size_t)used, ": %s", err->text);
+            snprintf(text + used, sizeof(text) - (size_t)used, ": %s", err->text);
         }
         memcpy(err->text, text, sizeof(text));
         err->code = code;

@@ -25,7 +25,7 @@ void rf_log(const struct rf_log *log, enum rf_log_level level, const char *forma
     char line[LINE_SIZE];
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(line, sizeof(line), format, args); /* truncation is acceptable */
+    vsnprintf(line, sizeof(line), format, args); /* truncation is acceptable */
     va_end(args);
     rf_text_clean(line); /* prevents log injection by untrusted strings */
     log->write(log->context, level, line);
@@ -45,8 +45,7 @@ bool rf_log_admit(struct rf_log_limit *limit, uint64_t now_ns, uint32_t lines_ma
     limit->lines_count++;
     limit->suffix[0] = '\0';
     if (limit->suppressed_count > 0) {
-        (void)snprintf(limit->suffix, sizeof(limit->suffix), " suppressed=%u",
-                       limit->suppressed_count);
+        snprintf(limit->suffix, sizeof(limit->suffix), " suppressed=%u", limit->suppressed_count);
         limit->suppressed_count = 0;
     }
     return true;

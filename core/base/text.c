@@ -135,7 +135,7 @@ static size_t put_next(const char **text, bool is_escaped, char *into)
 {
     size_t size = is_escaped ? 0 : plain_size(*text);
     if (size == 0) {
-        (void)snprintf(into, ESCAPE_SIZE + 1, "\\x%02x", (unsigned char)**text);
+        snprintf(into, ESCAPE_SIZE + 1, "\\x%02x", (unsigned char)**text);
         *text += 1;
         return ESCAPE_SIZE;
     }

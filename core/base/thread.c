@@ -83,7 +83,7 @@ static atomic_uint fork_blockers;
 
 static void before_fork(void)
 {
-    (void)pthread_mutex_lock(&fork_mutex);
+    pthread_mutex_lock(&fork_mutex);
     while (atomic_load(&fork_blockers) > 0) {
         rf_clock_sleep(RF_MS / 10);
     }
@@ -91,7 +91,7 @@ static void before_fork(void)
 
 static void after_fork(void)
 {
-    (void)pthread_mutex_unlock(&fork_mutex);
+    pthread_mutex_unlock(&fork_mutex);
 }
 
 static void add_fork_handlers(void)
@@ -108,9 +108,9 @@ void rf_fork_init(void)
 void rf_fork_block(void)
 {
     rf_fork_init();
-    (void)pthread_mutex_lock(&fork_mutex);
+    pthread_mutex_lock(&fork_mutex);
     (void)atomic_fetch_add(&fork_blockers, 1);
-    (void)pthread_mutex_unlock(&fork_mutex);
+    pthread_mutex_unlock(&fork_mutex);
 }
 
 void rf_fork_unblock(void)
@@ -121,10 +121,10 @@ void rf_fork_unblock(void)
 void rf_cond_init(pthread_cond_t *cond)
 {
     pthread_condattr_t attributes; /* none of these calls can fail on Linux */
-    (void)pthread_condattr_init(&attributes);
-    (void)pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    (void)pthread_cond_init(cond, &attributes);
-    (void)pthread_condattr_destroy(&attributes);
+    pthread_condattr_init(&attributes);
+    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+    pthread_cond_init(cond, &attributes);
+    pthread_condattr_destroy(&attributes);
 }
 
 bool rf_semaphore_wait(sem_t *semaphore, uint64_t deadline_ns)

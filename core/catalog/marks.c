@@ -15,8 +15,8 @@ constexpr int KEY_SIZE = 2 * (RF_NAME_SIZE_MAX + 1) + 4;
 static void format_key(const struct rf_mark *mark, bool is_fenced, char key[KEY_SIZE])
 {
     char buffer[RF_PIN_DIGITS + 1];
-    (void)snprintf(key, KEY_SIZE, "%s\t%c\t%s\t%d", mark->group, '0' + mark->kind,
-                   rf_mark_subject(mark, buffer), is_fenced);
+    snprintf(key, KEY_SIZE, "%s\t%c\t%s\t%d", mark->group, '0' + mark->kind,
+             rf_mark_subject(mark, buffer), is_fenced);
 }
 
 static void retain(const void *item)
@@ -88,7 +88,7 @@ const struct rf_mark *rf_marks_find(const struct rf_tree *marks, const struct rf
 static struct rf_tree_cursor select_pins(const struct rf_tree *marks, const char *group)
 {
     char start[KEY_SIZE];
-    (void)snprintf(start, sizeof(start), "%s\t%c", group, '0' + RF_MARK_PIN);
+    snprintf(start, sizeof(start), "%s\t%c", group, '0' + RF_MARK_PIN);
     return rf_tree_select(marks, rf_slice_text(start), 0);
 }
 

@@ -586,7 +586,7 @@ bool rf_member_table_put_mark(struct rf_member_table *table, const struct rf_mar
     struct rf_tree **marks = &table->catalog->marks;
     const struct rf_mark *old = rf_marks_find(*marks, mark, false);
     char old_id[RF_NAME_SIZE_MAX + 1]; /* a pin may move to another member */
-    (void)snprintf(old_id, sizeof(old_id), "%s", old != nullptr ? old->id : "");
+    snprintf(old_id, sizeof(old_id), "%s", old != nullptr ? old->id : "");
     /* Beyond the limit, one pin decides whether another applies. */
     const bool displaces =
         mark->kind == RF_MARK_PIN && (old == nullptr) != mark->is_lifted &&

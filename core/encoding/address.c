@@ -58,12 +58,12 @@ const char *rf_address_format(const struct rf_address *address, char text[RF_ADD
     char ip[INET6_ADDRSTRLEN];
     if (address->ip_size == IPV4_SIZE &&
         inet_ntop(AF_INET, address->ip, ip, sizeof(ip)) != nullptr) {
-        (void)snprintf(text, RF_ADDRESS_TEXT_SIZE, "%s:%u", ip, address->port);
+        snprintf(text, RF_ADDRESS_TEXT_SIZE, "%s:%u", ip, address->port);
     } else if (address->ip_size == IPV6_SIZE &&
                inet_ntop(AF_INET6, address->ip, ip, sizeof(ip)) != nullptr) {
-        (void)snprintf(text, RF_ADDRESS_TEXT_SIZE, "[%s]:%u", ip, address->port);
+        snprintf(text, RF_ADDRESS_TEXT_SIZE, "[%s]:%u", ip, address->port);
     } else {
-        (void)snprintf(text, RF_ADDRESS_TEXT_SIZE, "-");
+        snprintf(text, RF_ADDRESS_TEXT_SIZE, "-");
     }
     return text;
 }
@@ -255,8 +255,8 @@ const char *rf_host_port_format(const struct rf_host_port *host_port,
                                 char text[RF_HOST_PORT_TEXT_SIZE])
 {
     bool is_ipv6 = strchr(host_port->host, ':') != nullptr;
-    (void)snprintf(text, RF_HOST_PORT_TEXT_SIZE, is_ipv6 ? "[%s]:%u" : "%s:%u", host_port->host,
-                   (unsigned)host_port->port);
+    snprintf(text, RF_HOST_PORT_TEXT_SIZE, is_ipv6 ? "[%s]:%u" : "%s:%u", host_port->host,
+             (unsigned)host_port->port);
     return text;
 }
 

@@ -630,7 +630,7 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
         free(leases);
         return nullptr;
     }
-    (void)snprintf(own->name, sizeof(own->name), "%s", config->name);
+    snprintf(own->name, sizeof(own->name), "%s", config->name);
     own->is_complete = own->is_heard = true;
     leases->timers_step = time.now_ns / (RF_LEASES_TICK_MS * RF_MS);
     leases->settings = config->settings;

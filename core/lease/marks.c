@@ -39,8 +39,7 @@ struct entry {
 const char *rf_mark_format_name(const struct rf_mark *mark, char name[RF_MARK_NAME_SIZE])
 {
     char buffer[RF_PIN_DIGITS + 1];
-    (void)snprintf(name, RF_MARK_NAME_SIZE, "%c%s", '0' + mark->kind,
-                   rf_mark_subject(mark, buffer));
+    snprintf(name, RF_MARK_NAME_SIZE, "%c%s", '0' + mark->kind, rf_mark_subject(mark, buffer));
     return name;
 }
 

@@ -47,7 +47,7 @@ int rf_leases_open(struct rf_leases *leases, const char *name, uint64_t run, str
     if (table == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for a peer's table");
     }
-    (void)snprintf(table->name, sizeof(table->name), "%s", name);
+    snprintf(table->name, sizeof(table->name), "%s", name);
     if (table->streams_count++ == 0) {
         table->agreed_ns = leases->time.now_ns;
     }
@@ -623,7 +623,7 @@ static int receive_changes(struct rf_leases *leases, struct rf_lease_stream *str
     if (table == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for a peer's table");
     }
-    (void)snprintf(table->name, sizeof(table->name), "%s", changes->name);
+    snprintf(table->name, sizeof(table->name), "%s", changes->name);
     if (changes->latest < table->purged_version) {
         /* Ignore the batch. The sender's copy of the table predates deletions whose records were
          * already purged here, so the batch could bring back leases that have ended. */

@@ -34,7 +34,7 @@ int rf_file_commit(int dir_fd, int fd, const char *temporary, const char *name,
 
 int rf_file_open_temporary(int dir_fd, const char *name, char ret_temporary[NAME_MAX + 1])
 {
-    (void)snprintf(ret_temporary, NAME_MAX + 1, "%s.new", name);
+    snprintf(ret_temporary, NAME_MAX + 1, "%s.new", name);
     /* O_NONBLOCK keeps a FIFO of that name from blocking the open. */
     const int flags = O_WRONLY | O_APPEND | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK;
     const int fd = openat(dir_fd, ret_temporary, flags, 0600);

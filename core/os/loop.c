@@ -30,12 +30,12 @@ int rf_loop_start(struct rf_loop *loop, const char *name, void *(*run)(void *con
         return rf_error_set(err, code, "cannot start the %s thread: %s", name, strerror(-code));
     }
     char title[16];
-    (void)snprintf(title, sizeof(title), "rf-%s", name);
+    snprintf(title, sizeof(title), "rf-%s", name);
     (void)pthread_setname_np(loop->thread, title); /* only for ps and top */
     loop->name = name;
-    (void)pthread_mutex_lock(&running_lock);
+    pthread_mutex_lock(&running_lock);
     rf_list_append(&running, &loop->link);
-    (void)pthread_mutex_unlock(&running_lock);
+    pthread_mutex_unlock(&running_lock);
     return 0;
 }
 
@@ -69,9 +69,9 @@ void rf_loop_stop(struct rf_loop *loop)
     atomic_store(&loop->is_stopping, true);
     rf_loop_wake(loop);
     (void)pthread_join(loop->thread, nullptr); /* cannot fail for a joinable thread */
-    (void)pthread_mutex_lock(&running_lock);
+    pthread_mutex_lock(&running_lock);
     rf_list_remove(&running, &loop->link);
-    (void)pthread_mutex_unlock(&running_lock);
+    pthread_mutex_unlock(&running_lock);
     loop->name = nullptr;
 }
 
@@ -87,13 +87,13 @@ void rf_loop_close(struct rf_loop *loop)
 struct rf_loop_progress rf_loop_slowest(void)
 {
     struct rf_loop_progress slowest = {.progress_ns = UINT64_MAX};
-    (void)pthread_mutex_lock(&running_lock);
+    pthread_mutex_lock(&running_lock);
     RF_LIST_EACH(loop, &running, struct rf_loop, link) {
         const uint64_t progress_ns = atomic_load(&loop->progress_ns);
         if (!loop->may_block && progress_ns < slowest.progress_ns) {
             slowest = (struct rf_loop_progress){loop->name, progress_ns};
         }
     }
-    (void)pthread_mutex_unlock(&running_lock);
+    pthread_mutex_unlock(&running_lock);
     return slowest;
 }

@@ -26,7 +26,7 @@ static bool choose_kept_name(int dir_fd, const char *name, char ret_kept[NAME_MA
     struct stat original = {};
     (void)fstatat(dir_fd, name, &original, 0); /* after a failure it equals no file */
     for (int number = 1; number <= RF_KEPT_FILES_MAX; number++) {
-        (void)snprintf(ret_kept, NAME_MAX + 1, "%s" KEPT_INFIX "%d", name, number);
+        snprintf(ret_kept, NAME_MAX + 1, "%s" KEPT_INFIX "%d", name, number);
         struct stat kept;
         if (fstatat(dir_fd, ret_kept, &kept, 0) < 0) {
             return false;

@@ -379,8 +379,7 @@ void rf_placement_format(enum rf_placement placement, uint64_t position,
 {
     const unsigned bits = rf_placement_bits(placement);
     const uint64_t value = placement == RF_PLACEMENT_CRC32 ? ~position : position;
-    (void)snprintf(ret_text, RF_POSITION_TEXT_SIZE, "%0*" PRIx64, (int)bits / 4,
-                   value >> (64 - bits));
+    snprintf(ret_text, RF_POSITION_TEXT_SIZE, "%0*" PRIx64, (int)bits / 4, value >> (64 - bits));
 }
 
 void rf_placement_points(enum rf_placement placement, const char *text, uint32_t first,

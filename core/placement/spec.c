@@ -136,7 +136,7 @@ int rf_placement_spec_parse(const char *text, struct rf_placement_spec *ret_spec
                             struct rf_error *err)
 {
     char name[RF_QUOTE_SIZE];
-    (void)snprintf(name, sizeof(name), "%s", text);
+    snprintf(name, sizeof(name), "%s", text);
     name[strcspn(name, ":")] = '\0';
     struct rf_placement_spec spec = {};
     int code = rf_placement_parse(name, &spec.placement, err);
@@ -156,10 +156,10 @@ const char *rf_placement_spec_format(struct rf_placement_spec spec,
 {
     const bool is_named = spec.function != 0;
     const char tag[] = {spec.hash_tag[0], spec.hash_tag[1], '\0'};
-    (void)snprintf(ret_text, RF_PLACEMENT_SPEC_TEXT_SIZE, "%s%s%s%s%s%s",
-                   rf_placement_name(spec.placement), is_named ? ":" : "",
-                   is_named ? functions[spec.function].name : "", spec.is_npm ? ":npm" : "",
-                   tag[0] != '\0' ? ":tag=" : "", tag);
+    snprintf(ret_text, RF_PLACEMENT_SPEC_TEXT_SIZE, "%s%s%s%s%s%s",
+             rf_placement_name(spec.placement), is_named ? ":" : "",
+             is_named ? functions[spec.function].name : "", spec.is_npm ? ":npm" : "",
+             tag[0] != '\0' ? ":tag=" : "", tag);
     return ret_text;
 }
 

@@ -75,7 +75,7 @@ void rf_hosts_report_probe(struct rf_hosts *hosts, const char *name, bool is_ans
 
 static void copy_name(struct rf_host_name *to, const struct rf_host *host)
 {
-    (void)snprintf(to->text, sizeof(to->text), "%s", host->name);
+    snprintf(to->text, sizeof(to->text), "%s", host->name);
 }
 
 void rf_hosts_get_status(const struct rf_hosts *hosts, struct rf_hosts_status *ret_status)

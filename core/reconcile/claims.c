@@ -292,8 +292,8 @@ void rf_claims_describe(struct rf_claims *claims, enum rf_member_source source,
         }
     }
     if (first != nullptr) {
-        (void)snprintf(status->displaced, sizeof(status->displaced), "%s in %s, from %s",
-                       RF_QUOTED(first->key.name), RF_QUOTED(first->key.group),
-                       rf_member_source_name(first->source));
+        snprintf(status->displaced, sizeof(status->displaced), "%s in %s, from %s",
+                 RF_QUOTED(first->key.name), RF_QUOTED(first->key.group),
+                 rf_member_source_name(first->source));
     }
 }

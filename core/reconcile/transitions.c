@@ -69,7 +69,7 @@ static struct rf_group_exits *edit(struct rf_transitions *self, const char *grou
     if (is_new) {
         memmove(entry + 1, entry, (exits->count++ - at) * sizeof(*entry));
         *entry = (struct rf_group_exits){};
-        (void)snprintf(entry->group, sizeof(entry->group), "%s", group); /* never truncates */
+        snprintf(entry->group, sizeof(entry->group), "%s", group); /* never truncates */
     }
     entry->changed_ns = self->now_ns;
     return entry;

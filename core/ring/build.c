@@ -104,10 +104,9 @@ static inline bool is_disabled(const struct rf_ring_builder *build, size_t numbe
            rf_disabled_has(build->disabled, (uint32_t)number);
 }
 
-static void count_by_line(struct rf_ring_builder *build, uint16_t slot, const uint64_t *hashes,
+static void count_by_line(struct rf_ring_builder *build, uint16_t, const uint64_t *hashes,
                           size_t count)
 {
-    (void)slot;
     for (size_t i = 0; i < count; i++) {
         build->starts[rf_ring_part_of(hashes[i], build->lines_count) + 1] += !is_disabled(build, i);
     }

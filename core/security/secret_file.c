@@ -40,7 +40,7 @@ int rf_secret_file_check_mode(const char *path, struct rf_error *err)
 static int open_directory(const char *path)
 {
     char copy[PATH_MAX];
-    (void)snprintf(copy, sizeof(copy), "%s", path);
+    snprintf(copy, sizeof(copy), "%s", path);
     const int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     return fd < 0 ? -errno : fd;
 }

@@ -70,8 +70,8 @@ static int parse_url(const char *url, uint16_t port_default, struct rf_check_tar
         return rf_error_set(err, -EINVAL, "path of %zu bytes, allowed 1..%d", 1 + path_size,
                             RF_CHECK_PATH_SIZE_MAX);
     }
-    (void)snprintf(authority, sizeof(authority), "%.*s", (int)authority_size, rest);
-    (void)snprintf(target->path, sizeof(target->path), "/%.*s", (int)path_size, path);
+    snprintf(authority, sizeof(authority), "%.*s", (int)authority_size, rest);
+    snprintf(target->path, sizeof(target->path), "/%.*s", (int)path_size, path);
     return rf_host_port_parse(authority, port_default, &target->address, err);
 }
 

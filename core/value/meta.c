@@ -249,7 +249,7 @@ static int add_pairs(const char *meta, const struct rf_meta_pair *added, size_t 
     char copy[RF_META_TEXT_SIZE];
     struct rf_meta_pair pairs[RF_META_PAIRS_MAX + ADDED_PAIRS_MAX]; /* rf_meta_build limits them */
     size_t count = 0;
-    (void)snprintf(copy, sizeof(copy), "%s", meta != nullptr ? meta : "");
+    snprintf(copy, sizeof(copy), "%s", meta != nullptr ? meta : "");
     for (const char *at = copy; rf_meta_next(&at, &pairs[count]); count++) {
         if (check_unreserved(pairs[count], err) < 0) {
             return -EINVAL;
@@ -279,7 +279,7 @@ const char *rf_meta_add_percent(const char *meta, const char *key, uint32_t perc
                                 char buffer[RF_META_TEXT_SIZE])
 {
     char number[sizeof("4294967295")];
-    (void)snprintf(number, sizeof(number), "%u", percent);
+    snprintf(number, sizeof(number), "%u", percent);
     return percent > 0 ? rf_meta_add_optional(meta, key, number, buffer) : meta;
 }
 
@@ -291,7 +291,7 @@ int rf_meta_add_handover(const char *meta, int32_t next_weight, const char *stat
     struct rf_meta_pair pairs[ADDED_PAIRS_MAX];
     size_t count = 0;
     if (next_weight != RF_NO_NEXT_WEIGHT) {
-        (void)snprintf(number, sizeof(number), "%d", next_weight);
+        snprintf(number, sizeof(number), "%d", next_weight);
         pairs[count++] =
             (struct rf_meta_pair){rf_slice_text(RF_NEXT_WEIGHT_KEY), rf_slice_text(number)};
     }

@@ -38,7 +38,7 @@ static const char *format_value(uint64_t value, bool is_duration,
     if (is_duration) {
         return rf_duration_format(value, ret_text);
     }
-    (void)snprintf(ret_text, RF_DURATION_TEXT_SIZE, "%" PRIu64, value);
+    snprintf(ret_text, RF_DURATION_TEXT_SIZE, "%" PRIu64, value);
     return ret_text;
 }
 

@@ -25,9 +25,8 @@ struct rf_keyring_thread {
 };
 
 /* A submitted job completes even at shutdown. */
-static uint64_t work(struct rf_disk_thread *disk, bool is_last)
+static uint64_t work(struct rf_disk_thread *disk, bool)
 {
-    (void)is_last;
     struct rf_keyring_thread *thread = RF_CONTAINER(disk, struct rf_keyring_thread, thread);
     const int job = atomic_load_explicit(&thread->state, memory_order_acquire);
     if (job == JOB_NONE || job == JOB_DONE) {

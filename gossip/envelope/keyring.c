@@ -189,7 +189,7 @@ const char *rf_key_fingerprint(struct rf_slice key, char text[RF_KEY_FINGERPRINT
         (void)SHA256(key.data, key.size, digest); /* without memory, the result matches no key */
     }
     for (size_t i = 0; i < RF_KEY_FINGERPRINT_SIZE / 2; i++) {
-        (void)snprintf(text + 2 * i, 3, "%02x", digest[i]);
+        snprintf(text + 2 * i, 3, "%02x", digest[i]);
     }
     return text;
 }

@@ -178,12 +178,9 @@ void rf_driver_call_end(void *argument, int code, const struct rf_error *err)
 
 /* ---- public functions ---- */
 
-static int list_members(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
-                        struct rf_error *err)
+static int list_members(struct rf_gossip *gossip, uint64_t, void *argument, struct rf_error *)
 {
     struct rf_gossip_event **list = argument;
-    (void)now_ns;
-    (void)err;
     *list = rf_member_event_resync_new(gossip->serf);
     return *list == nullptr ? -ENOMEM : 0;
 }
@@ -215,13 +212,10 @@ enum rf_gossip_state rf_driver_state(const struct rf_gossip *gossip)
     return rf_serf_alive_count(gossip->serf) > 1 ? RF_GOSSIP_JOINED : RF_GOSSIP_JOINING;
 }
 
-static int get_status(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
-                      struct rf_error *err)
+static int get_status(struct rf_gossip *gossip, uint64_t, void *argument, struct rf_error *)
 {
     struct rf_gossip_status *status = argument;
     size_t alive_count = rf_serf_alive_count(gossip->serf);
-    (void)now_ns;
-    (void)err;
     *status = (struct rf_gossip_status){
         .joined = gossip->is_open && alive_count > 1,
         .left = gossip->has_left,
@@ -243,11 +237,8 @@ int rf_gossip_get_status(struct rf_gossip *gossip, struct rf_gossip_status *ret_
     return rf_driver_call(gossip, get_status, ret_status, sizeof(*ret_status), nullptr);
 }
 
-static int get_serf_stats(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
-                          struct rf_error *err)
+static int get_serf_stats(struct rf_gossip *gossip, uint64_t, void *argument, struct rf_error *)
 {
-    (void)now_ns;
-    (void)err;
     rf_serf_get_stats(gossip->serf, argument);
     return 0;
 }

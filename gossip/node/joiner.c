@@ -463,10 +463,10 @@ static void seed_try_other_protocol(struct rf_joiner *joiner, struct rf_seed *se
         return;
     }
     char why[2 * RF_ERROR_TEXT_SIZE];
-    (void)snprintf(why, sizeof(why),
-                   "%s (is the port right? by default a registry has %d for gossip and %d for "
-                   "clients)",
-                   seed->why, RF_GOSSIP_PORT_DEFAULT, RF_GOSSIP_CLIENTS_PORT);
+    snprintf(why, sizeof(why),
+             "%s (is the port right? by default a registry has %d for gossip and %d for "
+             "clients)",
+             seed->why, RF_GOSSIP_PORT_DEFAULT, RF_GOSSIP_CLIENTS_PORT);
     seed_failed(joiner, seed, why);
 }
 
@@ -823,9 +823,9 @@ static void address_done(struct rf_joiner *joiner, struct rf_seed *seed,
         const char *why = output->text != nullptr ? output->text : rf_strerror(output->code);
         /* Add the address only if it differs from the seed's name. */
         bool is_named = !seed->is_asked && strcmp(name, address) == 0;
-        (void)snprintf(seed->why, sizeof(seed->why), "%s%s%s%s",
-                       seed->is_asked ? "its gossip address " : "", is_named ? "" : address,
-                       is_named ? "" : ": ", why);
+        snprintf(seed->why, sizeof(seed->why), "%s%s%s%s",
+                 seed->is_asked ? "its gossip address " : "", is_named ? "" : address,
+                 is_named ? "" : ": ", why);
         seed->is_foreign = seed->is_foreign || may_be_foreign(output->code) ||
                            (tries_both_ports(seed) && output->code == -ECONNREFUSED);
         return;
@@ -874,7 +874,7 @@ static void known_done(struct rf_joiner *joiner, const struct rf_output *output)
         settle(joiner);
     } else if (!joiner->is_settled) {
         const char *why = output->text != nullptr ? output->text : rf_strerror(output->code);
-        (void)snprintf(joiner->error, sizeof(joiner->error), "%s: %s", address, why);
+        snprintf(joiner->error, sizeof(joiner->error), "%s: %s", address, why);
     }
     if (output->pending_count > 0) {
         return;

@@ -97,7 +97,7 @@ static int note_expected(struct rf_gossip *gossip, struct rf_key_query *query)
             code = note(query, RECORD_EXPECTED, rf_slice(member.name, member.name_size),
                         rf_slice(nullptr, 0));
         } else if (member.status == RF_SERF_FAILED && query->failed_members_count++ == 0) {
-            (void)snprintf(query->failed_member, sizeof(query->failed_member), "%s", member.name);
+            snprintf(query->failed_member, sizeof(query->failed_member), "%s", member.name);
             rf_text_clean(query->failed_member);
         }
     }

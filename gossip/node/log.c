@@ -26,7 +26,7 @@ void rf_driver_log(struct rf_gossip *gossip, enum rf_driver_topic topic, enum rf
     char line[512];
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(line, sizeof(line), format, args); /* truncation is acceptable */
+    vsnprintf(line, sizeof(line), format, args); /* truncation is acceptable */
     va_end(args);
     rf_log(&gossip->log, level, "%s%s", line, limit->suffix);
 }

@@ -47,13 +47,10 @@ static int force_leave_begin(struct rf_gossip *gossip, uint64_t now_ns, void *ar
     return rf_serf_force_leave(gossip->serf, now_ns, force_leave->name, force_leave->prune, err);
 }
 
-static int force_leave_poll(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
-                            struct rf_error *err)
+static int force_leave_poll(struct rf_gossip *gossip, uint64_t, void *argument, struct rf_error *)
 {
     struct force_leave_argument *force_leave = argument;
     struct rf_serf_member_view member;
-    (void)now_ns;
-    (void)err;
     force_leave->state =
         gossip->is_open ? rf_serf_force_leave_state(gossip->serf) : RF_SERF_FORCE_LEAVE_TIMED_OUT;
     force_leave->result.is_known =
@@ -265,7 +262,7 @@ static int set_next_weight(struct rf_gossip *gossip, uint64_t now_ns, void *argu
                             next_weight);
     }
     if (next_weight >= 0) {
-        (void)snprintf(text, sizeof(text), "%d", next_weight);
+        snprintf(text, sizeof(text), "%d", next_weight);
     }
     return rf_slice_equal_text(rf_tags_value(tags, RF_NEXT_WEIGHT_KEY), text)
                ? 0

@@ -77,9 +77,8 @@ static int judge(const struct rf_gossip *gossip, struct rf_slice list, struct rf
     }
     char name_text[RF_QUOTE_SIZE];
     char theirs_text[RF_QUOTE_SIZE];
-    (void)snprintf(name_text, sizeof(name_text), "%.*s", (int)name.size, (const char *)name.data);
-    (void)snprintf(theirs_text, sizeof(theirs_text), "%.*s", (int)theirs.size,
-                   (const char *)theirs.data);
+    snprintf(name_text, sizeof(name_text), "%.*s", (int)name.size, (const char *)name.data);
+    snprintf(theirs_text, sizeof(theirs_text), "%.*s", (int)theirs.size, (const char *)theirs.data);
     rf_text_clean(theirs_text);
     return rf_error_set(err, -EPERM,
                         "the %sregistry %s has another placement, so keys would get other owners "

@@ -348,8 +348,8 @@ static bool opens_cluster(const struct rf_push_node_state *node)
 {
     const struct rf_slice addr = rf_tags_value(node->meta, "addr");
     char text[RF_ADDRESS_TEXT_SIZE];
-    (void)snprintf(text, sizeof(text), "%.*s", (int)addr.size,
-                   addr.size > 0 ? (const char *)addr.data : "");
+    snprintf(text, sizeof(text), "%.*s", (int)addr.size,
+             addr.size > 0 ? (const char *)addr.data : "");
     return gossips_beyond_loopback(node) ||
            (rf_slice_equal_text(rf_tags_value(node->meta, "group"), RF_REGISTRY_GROUP) &&
             !rf_entry_is_loopback(text));

@@ -44,7 +44,7 @@ static uint64_t pause_length_ns(const struct rf_swim *swim, uint64_t now_ns)
 static void log_pause(struct rf_swim *swim, uint64_t pause_ns)
 {
     char text[64];
-    (void)snprintf(text, sizeof(text), "no progress for %" PRIu64 " ms", pause_ns / RF_MS);
+    snprintf(text, sizeof(text), "no progress for %" PRIu64 " ms", pause_ns / RF_MS);
     rf_swim_notice(swim, RF_NOTICE_PAUSED, swim->self, text);
 }
 

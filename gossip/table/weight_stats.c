@@ -43,8 +43,8 @@ int rf_weight_stats_check(const struct rf_weight_stats *weights, struct rf_error
         return 0;
     }
     char name[RF_QUOTE_SIZE];
-    (void)snprintf(name, sizeof(name), "%.*s", (int)weights->go_registry.size,
-                   (const char *)weights->go_registry.data); /* may truncate */
+    snprintf(name, sizeof(name), "%.*s", (int)weights->go_registry.size,
+             (const char *)weights->go_registry.data); /* may truncate */
     return rf_error_set(err, -EPERM,
                         "weight %.*s: only %d is allowed while the Go registry %s is in the "
                         "cluster, because it applies the weight of the first member that it sees "

@@ -15,14 +15,14 @@ struct rf_lease_time rf_lease_time_now(void)
 
 struct rf_leases *rf_lease_lock(struct rf_lease_shared *shared)
 {
-    (void)pthread_mutex_lock(&shared->mutex); /* cannot fail: the caller does not hold the mutex */
+    pthread_mutex_lock(&shared->mutex); /* cannot fail: the caller does not hold the mutex */
     rf_leases_tick(shared->leases, rf_lease_time_now());
     return shared->leases;
 }
 
 void rf_lease_unlock(struct rf_lease_shared *shared)
 {
-    (void)pthread_mutex_unlock(&shared->mutex);
+    pthread_mutex_unlock(&shared->mutex);
 }
 
 void rf_lease_renew_catalog(const struct rf_lease_shared *shared, uint64_t now_ns)

@@ -60,9 +60,8 @@ static int set_events(CURL *easy, curl_socket_t fd, int what, void *context, voi
     return 0;
 }
 
-static size_t discard(const char *bytes, size_t item_size, size_t count, void *context)
+static size_t discard(const char *, size_t item_size, size_t count, void *context)
 {
-    (void)bytes;
     struct rf_http_request *request = context;
     request->received_size += item_size * count;
     return request->received_size <= RESPONSE_SIZE_MAX ? count : 0;
@@ -101,9 +100,8 @@ static size_t read_header(const char *line, size_t item_size, size_t count, void
 
 /* Notes the server's CertificateRequest (RFC 8446, section 4). The refusal itself can be lost: in
  * TLS 1.3 it follows the client's handshake, and a reset of the connection can overtake it. */
-static int read_trace(CURL *easy, curl_infotype type, const char *bytes, size_t size, void *context)
+static int read_trace(CURL *, curl_infotype type, const char *bytes, size_t size, void *context)
 {
-    (void)easy;
     constexpr int CERTIFICATE_REQUEST = 13;
     constexpr int HEADER_SIZE = 4;
     ((struct rf_http_request *)context)->is_asked_for_certificate |=
@@ -139,9 +137,9 @@ static bool configure(struct rf_http_request *request, const struct rf_check_tar
     }
     char authority[RF_HOST_PORT_TEXT_SIZE];
     char url[sizeof("https://") + sizeof(authority) + sizeof(target->path)];
-    (void)snprintf(url, sizeof(url), "%s://%s%s", target->has_tls ? "https" : "http",
-                   rf_host_port_format(&address, authority),
-                   request->is_grpc ? RF_GRPC_HEALTH_PATH : target->path);
+    snprintf(url, sizeof(url), "%s://%s%s", target->has_tls ? "https" : "http",
+             rf_host_port_format(&address, authority),
+             request->is_grpc ? RF_GRPC_HEALTH_PATH : target->path);
     struct rf_transfer_config config = {
         .url = url,
         .headers = {"Connection: close"}, /* so that the server keeps TIME_WAIT */
@@ -214,8 +212,8 @@ static const char *judge(struct rf_http_request *request, const CURLcode *end)
     if (status >= 400 || (request->is_grpc && status > 200)) {
         /* nginx completes the handshake without the certificate, and then answers 400. */
         const bool may_lack_certificate = request->is_asked_for_certificate && status <= 403;
-        (void)snprintf(request->verdict, sizeof(request->verdict), "status %d%s", status,
-                       may_lack_certificate ? "; " ASKS_FOR_CERTIFICATE : "");
+        snprintf(request->verdict, sizeof(request->verdict), "status %d%s", status,
+                 may_lack_certificate ? "; " ASKS_FOR_CERTIFICATE : "");
         return request->verdict;
     }
     if (status >= 200 && !request->is_grpc) {
@@ -281,11 +279,10 @@ static CURLcode perform(struct rf_transfer *transfer, const struct rf_http_call 
     char url[CALL_URL_SIZE];
     const bool is_tls = call->server_name != nullptr;
     const char *host = is_tls ? call->server_name : "localhost";
-    (void)snprintf(url, sizeof(url), strchr(host, ':') != nullptr ? "%s://[%s]%s" : "%s://%s%s",
-                   is_tls ? "https" : "http", host, call->path);
+    snprintf(url, sizeof(url), strchr(host, ':') != nullptr ? "%s://[%s]%s" : "%s://%s%s",
+             is_tls ? "https" : "http", host, call->path);
     char route[RF_HOST_PORT_TEXT_SIZE + 2];
-    (void)snprintf(route, sizeof(route), "::%s",
-                   call->socket_path == nullptr ? call->address : ":");
+    snprintf(route, sizeof(route), "::%s", call->socket_path == nullptr ? call->address : ":");
     const struct curl_slist connect_to = {.data = route};
     const struct rf_transfer_config config = {
         .url = url,

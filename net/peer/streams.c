@@ -298,7 +298,7 @@ static int open_stream(struct rf_peer_streams *streams, struct connection *conne
     }
     connection->stream = stream;
     connection->run = hello->run;
-    (void)snprintf(connection->name, sizeof(connection->name), "%s", hello->from);
+    snprintf(connection->name, sizeof(connection->name), "%s", hello->from);
     connection->address = (struct rf_address){.port = (uint16_t)hello->port};
     if (hello->ip.len == 4 || hello->ip.len == 16) {
         connection->address.ip_size = (uint8_t)hello->ip.len;
@@ -537,7 +537,7 @@ static void dial_all(struct rf_peer_streams *streams)
             const struct rf_gossip_registry *registry = &streams->registries.items[i];
             struct connection *connection = dial(streams, &registry->address);
             if (connection != nullptr) {
-                (void)snprintf(connection->name, sizeof(connection->name), "%s", registry->name);
+                snprintf(connection->name, sizeof(connection->name), "%s", registry->name);
             }
         }
     }
@@ -564,7 +564,7 @@ static void hint_gossip(struct rf_peer_streams *streams, struct connection *conn
 static void take_inbox(struct rf_peer_streams *streams)
 {
     int accepted[RF_PEER_HANDSHAKES_MAX];
-    (void)pthread_mutex_lock(&streams->inbox_mutex);
+    pthread_mutex_lock(&streams->inbox_mutex);
     const size_t count = streams->accepted_count;
     memcpy(accepted, streams->accepted, count * sizeof(accepted[0]));
     streams->accepted_count = 0;
@@ -573,7 +573,7 @@ static void take_inbox(struct rf_peer_streams *streams)
         streams->registries = streams->next_registries;
         memset(streams->dial_ns, 0, sizeof(streams->dial_ns));
     }
-    (void)pthread_mutex_unlock(&streams->inbox_mutex);
+    pthread_mutex_unlock(&streams->inbox_mutex);
     for (size_t i = 0; i < count; i++) {
         struct connection *connection = add_connection(streams, accepted[i], false);
         struct sockaddr_storage peer = {};
@@ -712,33 +712,32 @@ struct rf_peer_streams *rf_peer_streams_new(struct rf_lease_shared *shared, cons
     struct rf_peer_streams *streams = calloc(1, sizeof(*streams));
     if (streams != nullptr) {
         streams->shared = shared;
-        (void)snprintf(streams->name, sizeof(streams->name), "%s", name);
+        snprintf(streams->name, sizeof(streams->name), "%s", name);
         streams->run = run;
-        (void)pthread_mutex_init(&streams->inbox_mutex,
-                                 nullptr); /* cannot fail with no attributes */
+        pthread_mutex_init(&streams->inbox_mutex, nullptr); /* cannot fail with no attributes */
     }
     return streams;
 }
 
 void rf_peer_streams_accept(struct rf_peer_streams *streams, int fd)
 {
-    (void)pthread_mutex_lock(&streams->inbox_mutex);
+    pthread_mutex_lock(&streams->inbox_mutex);
     if (streams->accepted_count < RF_PEER_HANDSHAKES_MAX) {
         streams->accepted[streams->accepted_count++] = fd;
     } else {
         (void)close(fd); /* the peer will dial again */
     }
-    (void)pthread_mutex_unlock(&streams->inbox_mutex);
+    pthread_mutex_unlock(&streams->inbox_mutex);
     rf_lease_wake(streams->shared, RF_THREAD_STREAMS);
 }
 
 void rf_peer_streams_set_registries(struct rf_peer_streams *streams,
                                     const struct rf_gossip_registries *registries)
 {
-    (void)pthread_mutex_lock(&streams->inbox_mutex);
+    pthread_mutex_lock(&streams->inbox_mutex);
     streams->next_registries = *registries;
     streams->has_next_registries = true;
-    (void)pthread_mutex_unlock(&streams->inbox_mutex);
+    pthread_mutex_unlock(&streams->inbox_mutex);
     rf_lease_wake(streams->shared, RF_THREAD_STREAMS);
 }
 
@@ -764,6 +763,6 @@ void rf_peer_streams_free(struct rf_peer_streams *streams)
         (void)close(streams->accepted[--streams->accepted_count]);
     }
     rf_keyring_free(streams->keyring);
-    (void)pthread_mutex_destroy(&streams->inbox_mutex);
+    pthread_mutex_destroy(&streams->inbox_mutex);
     free(streams);
 }

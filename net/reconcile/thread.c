@@ -337,11 +337,11 @@ static void log_failure(struct rf_reconciler_thread *thread, const char *what,
  * rings. The worker of a write is woken separately, by rf_pending_write_complete. */
 static void notify_readers(struct rf_reconciler_thread *thread)
 {
-    (void)pthread_mutex_lock(&thread->notify_lock); /* cannot fail: the mutex is not held yet */
+    pthread_mutex_lock(&thread->notify_lock); /* cannot fail: the mutex is not held yet */
     if (thread->notify != nullptr) {
         thread->notify(thread->notify_context);
     }
-    (void)pthread_mutex_unlock(&thread->notify_lock);
+    pthread_mutex_unlock(&thread->notify_lock);
 }
 
 static void log_ring_rebuilds(struct rf_reconciler_thread *thread,
@@ -642,8 +642,7 @@ int rf_reconciler_thread_new(struct rf_placement_spec default_spec, size_t rings
     memset(thread, 0, sizeof(*thread));
     thread->reconciler.log = *log;
     thread->reconciler.default_spec = default_spec;
-    (void)pthread_mutex_init(&thread->notify_lock,
-                             nullptr); /* cannot fail with default attributes */
+    pthread_mutex_init(&thread->notify_lock, nullptr); /* cannot fail with default attributes */
     struct rf_catalog *first = nullptr;
     int ret = rf_loop_open(&thread->loop, err);
     if (ret < 0) {
@@ -745,10 +744,10 @@ void rf_reconciler_thread_set_stalled(struct rf_reconciler_thread *thread, bool 
 void rf_reconciler_thread_set_notify(struct rf_reconciler_thread *thread,
                                      void (*notify)(void *context), void *context)
 {
-    (void)pthread_mutex_lock(&thread->notify_lock);
+    pthread_mutex_lock(&thread->notify_lock);
     thread->notify = notify;
     thread->notify_context = context;
-    (void)pthread_mutex_unlock(&thread->notify_lock);
+    pthread_mutex_unlock(&thread->notify_lock);
 }
 
 int rf_reconciler_thread_start(struct rf_reconciler_thread *thread,
@@ -797,7 +796,7 @@ void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
     rf_status_snapshot_free(thread->status);
     rf_member_table_free(thread->reconciler.table);
     rf_transitions_free(thread->transitions);
-    (void)pthread_mutex_destroy(&thread->notify_lock);
+    pthread_mutex_destroy(&thread->notify_lock);
     rf_loop_close(&thread->loop);
     free(thread);
 }

@@ -320,9 +320,9 @@ static void log_mark(const struct rf_log *log, const struct rf_mark *mark, const
 {
     char detail[sizeof(" position=") + RF_PIN_DIGITS] = "";
     if (mark->kind == RF_MARK_PIN) {
-        (void)snprintf(detail, sizeof(detail), " position=%016" PRIx64, mark->position);
+        snprintf(detail, sizeof(detail), " position=%016" PRIx64, mark->position);
     } else if (mark->weight != 0) {
-        (void)snprintf(detail, sizeof(detail), " weight=%u", mark->weight);
+        snprintf(detail, sizeof(detail), " weight=%u", mark->weight);
     }
     const bool has_id = mark->id[0] != '\0';
     rf_log(log, RF_LOG_INFO, "%s_%s token=%s from=%s group=%s%s%s%s",

@@ -426,7 +426,7 @@ static void fail(struct rf_rpc *call, enum rf_code code, unsigned status, const 
         return;
     }
     char text[RF_ERROR_TEXT_SIZE];
-    (void)vsnprintf(text, sizeof(text), format, arguments); /* truncation is acceptable */
+    vsnprintf(text, sizeof(text), format, arguments); /* truncation is acceptable */
     rf_text_clean(text);
     reply->code = code;
     reply->is_complete = true;

@@ -86,7 +86,7 @@ static int choose_engine(struct rf_server *server, const struct rf_server_config
 {
     server->engine_kind = RF_ENGINE_EPOLL;
     if (config->io == RF_IO_EPOLL) {
-        (void)snprintf(server->engine_reason, sizeof(server->engine_reason), "asked for");
+        snprintf(server->engine_reason, sizeof(server->engine_reason), "asked for");
         return 0;
     }
     struct rf_error why = {};
@@ -97,7 +97,7 @@ static int choose_engine(struct rf_server *server, const struct rf_server_config
         return 0;
     }
     if (config->io == RF_IO_AUTO && (is_uring_missing(code) || code == -ENOMEM)) {
-        (void)snprintf(server->engine_reason, sizeof(server->engine_reason), "%s", why.text);
+        snprintf(server->engine_reason, sizeof(server->engine_reason), "%s", why.text);
         return 0;
     }
     if (!is_uring_missing(code)) {
@@ -289,7 +289,7 @@ static int start_workers_with_fallback(struct rf_server *server,
     if (code == -ENOMEM && config->io == RF_IO_AUTO && server->engine_kind == RF_ENGINE_URING) {
         server->engine_kind = RF_ENGINE_EPOLL;
         server->engine_features = 0;
-        (void)snprintf(server->engine_reason, sizeof(server->engine_reason), "%s", why.text);
+        snprintf(server->engine_reason, sizeof(server->engine_reason), "%s", why.text);
         code = start_workers(server, config, &why);
     }
     if (code == -EMFILE || code == -ENFILE) {

@@ -166,7 +166,7 @@ static bool has_id(const struct entry *entry, struct rf_slice id)
 static struct group *find_group(const struct rf_history *history, struct rf_slice name)
 {
     char text[RF_NAME_SIZE_MAX + 1];
-    (void)snprintf(text, sizeof(text), "%.*s", (int)name.size, (const char *)name.data);
+    snprintf(text, sizeof(text), "%.*s", (int)name.size, (const char *)name.data);
     return strlen(text) == name.size ? rf_map_find(&history->groups, text, nullptr) : nullptr;
 }
 
@@ -218,10 +218,10 @@ static void trim(struct rf_history *history, const struct rf_catalog *catalog)
     for (struct entry *entry; history->size > TRIMMED_SIZE && (entry = next) != nullptr;) {
         next = RF_LIST_NEXT(entry, struct entry, in_history);
         if (!entry->group->is_running || entry->group->size * running_count > SHARES_SIZE) {
-            (void)pthread_mutex_lock(&history->lock);
+            pthread_mutex_lock(&history->lock);
             raise_since(&history->span, entry->at_ms);
             drop(history, entry);
-            (void)pthread_mutex_unlock(&history->lock);
+            pthread_mutex_unlock(&history->lock);
         }
     }
 }
@@ -230,7 +230,7 @@ static void trim(struct rf_history *history, const struct rf_catalog *catalog)
 static bool append(struct rf_history *history, const struct rf_change *change)
 {
     struct entry *entry = entry_new(*change);
-    (void)pthread_mutex_lock(&history->lock);
+    pthread_mutex_lock(&history->lock);
     struct group *group =
         entry != nullptr
             ? rf_map_get(&history->groups, offsetof(struct group, name), change->group, nullptr)
@@ -249,7 +249,7 @@ static bool append(struct rf_history *history, const struct rf_change *change)
             drop(history, RF_CONTAINER(group->entries.first, struct entry, in_group));
         }
     }
-    (void)pthread_mutex_unlock(&history->lock);
+    pthread_mutex_unlock(&history->lock);
     return group != nullptr;
 }
 
@@ -264,17 +264,17 @@ bool rf_history_restore(struct rf_history *history, const struct rf_change *chan
 
 void rf_history_restore_span(struct rf_history *history, const struct rf_history_span *span)
 {
-    (void)pthread_mutex_lock(&history->lock);
+    pthread_mutex_lock(&history->lock);
     const uint64_t since_ms = history->span.since_ms;
     history->span = *span;
     raise_since(&history->span, since_ms);
-    (void)pthread_mutex_unlock(&history->lock);
+    pthread_mutex_unlock(&history->lock);
 }
 
 struct rf_history *rf_history_new(void)
 {
     struct rf_history *history = rf_alloc(sizeof(*history));
-    (void)pthread_mutex_init(&history->lock, nullptr); /* cannot fail without attributes */
+    pthread_mutex_init(&history->lock, nullptr); /* cannot fail without attributes */
     return history;
 }
 
@@ -287,7 +287,7 @@ void rf_history_free(struct rf_history *history)
         drop(history, RF_CONTAINER(history->entries.first, struct entry, in_history));
     }
     rf_map_fini(&history->groups);
-    (void)pthread_mutex_destroy(&history->lock);
+    pthread_mutex_destroy(&history->lock);
     free(history);
 }
 
@@ -473,13 +473,13 @@ bool rf_history_add(struct rf_history *history, const struct rf_catalog_diff *di
             resume_group(history, group, after, now_ms);
         }
     }
-    (void)pthread_mutex_lock(&history->lock);
+    pthread_mutex_lock(&history->lock);
     history->is_resumed = true;
     raise_since(&history->span, diff->is_lost ? now_ms : 0);
     if (state < RF_CLUSTER_STALE) {
         extend_span(&history->span, now_ms);
     }
-    (void)pthread_mutex_unlock(&history->lock);
+    pthread_mutex_unlock(&history->lock);
     if (history->size > RF_HISTORY_SIZE_MAX) {
         trim(history, after);
     }
@@ -522,7 +522,7 @@ struct rf_history_span rf_history_read(struct rf_history *history,
     struct entry *entries[RF_HISTORY_CHANGES_MAX];
     size_t count = 0;
     const bool is_all = query->group.size == 0;
-    (void)pthread_mutex_lock(&history->lock);
+    pthread_mutex_lock(&history->lock);
     struct rf_history_span span = history->span;
     const struct group *group = is_all ? nullptr : find_group(history, query->group);
     struct rf_list_link *link = group != nullptr ? group->entries.last : nullptr;
@@ -544,7 +544,7 @@ struct rf_history_span rf_history_read(struct rf_history *history,
         span.since_ms = MIN(span.since_ms, MAX(oldest_ms, known_ms));
         raise_since(&span, group->count == RF_HISTORY_CHANGES_MAX ? oldest_ms : 0);
     }
-    (void)pthread_mutex_unlock(&history->lock);
+    pthread_mutex_unlock(&history->lock);
     visit_all(entries, count, visit, context);
     return span;
 }
@@ -552,7 +552,7 @@ struct rf_history_span rf_history_read(struct rf_history *history,
 bool rf_history_follow(struct rf_history *history, uint64_t *version, rf_history_visitor *visit,
                        void *context, struct rf_history_span *ret_span)
 {
-    (void)pthread_mutex_lock(&history->lock);
+    pthread_mutex_lock(&history->lock);
     *ret_span = history->span;
     size_t count = 0;
     struct rf_list_link *link = history->entries.last;
@@ -562,7 +562,7 @@ bool rf_history_follow(struct rf_history *history, uint64_t *version, rf_history
     }
     struct entry **entries = count > 0 ? calloc(count, sizeof(const void *)) : nullptr;
     if (entries == nullptr) {
-        (void)pthread_mutex_unlock(&history->lock);
+        pthread_mutex_unlock(&history->lock);
         return count == 0;
     }
     link = history->entries.last;
@@ -571,7 +571,7 @@ bool rf_history_follow(struct rf_history *history, uint64_t *version, rf_history
         entries[i] = hold(RF_CONTAINER(link, struct entry, in_history));
     }
     *version = history->version;
-    (void)pthread_mutex_unlock(&history->lock);
+    pthread_mutex_unlock(&history->lock);
     visit_all(entries, count, visit, context);
     free((void *)entries);
     return true;

@@ -101,11 +101,11 @@ static void add_requests(struct rows *rows, const struct rf_info_source *source)
     }
     char name[33];
     for (int method = 0; method < RF_METHODS_COUNT; method++) {
-        (void)snprintf(name, sizeof(name), "requests_%s", rf_method_name(method));
+        snprintf(name, sizeof(name), "requests_%s", rf_method_name(method));
         add_u64(rows, name, by_method[method]);
     }
     for (int code = RF_CODE_OK + 1; code < RF_CODES_COUNT; code++) {
-        (void)snprintf(name, sizeof(name), "errors_%s", rf_code_name(code));
+        snprintf(name, sizeof(name), "errors_%s", rf_code_name(code));
         add_u64(rows, name, by_code[code]);
     }
 }
@@ -209,7 +209,7 @@ constexpr int ROW_NAME_SIZE = 33;
 
 static const char *source_row(char name[ROW_NAME_SIZE], const char *source, const char *field)
 {
-    (void)snprintf(name, ROW_NAME_SIZE, "%s_%s", source, field);
+    snprintf(name, ROW_NAME_SIZE, "%s_%s", source, field);
     return name;
 }
 
@@ -226,7 +226,7 @@ static void add_externals(struct rows *rows, const struct rf_info_source *info,
             continue;
         }
         const size_t size = strlen(names);
-        (void)snprintf(names + size, sizeof(names) - size, ",%s", name);
+        snprintf(names + size, sizeof(names) - size, ",%s", name);
         add_text(rows, SOURCE_ROW(name, "state"),
                  rf_cluster_state_name(catalog->freshness.external_states[i]));
         add_u64(rows, SOURCE_ROW(name, "age_ms"), status->age_ms);
@@ -281,11 +281,11 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     struct rows rows;
     rows.code = rf_wire_info_reply_begin(&rows.list, out, out_size, request_id);
     char digest[17];
-    (void)snprintf(digest, sizeof(digest), "%016" PRIx64, catalog->digest);
+    snprintf(digest, sizeof(digest), "%016" PRIx64, catalog->digest);
     add_text(&rows, "program_version", source->program_version);
     add_text(&rows, "node", source->node_id);
     char instance[17];
-    (void)snprintf(instance, sizeof(instance), "%016" PRIx64, source->instance);
+    snprintf(instance, sizeof(instance), "%016" PRIx64, source->instance);
     add_text(&rows, "instance", instance);
     const char *gossip = atomic_load_explicit(&source->gossip, memory_order_acquire);
     if (gossip != nullptr) {
@@ -298,7 +298,7 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     add_text(&rows, "placement", RF_PLACEMENT_SPEC_TEXT(catalog->default_spec));
     const uint64_t tokens_digest = source->tokens_digest;
     if (tokens_digest != 0) {
-        (void)snprintf(digest, sizeof(digest), "%016" PRIx64, tokens_digest);
+        snprintf(digest, sizeof(digest), "%016" PRIx64, tokens_digest);
         add_text(&rows, "tokens_digest", digest);
     }
     add_u64(&rows, "groups", catalog->groups_count);

@@ -22,7 +22,7 @@ struct rf_status_snapshot *rf_status_snapshot_new(void)
     struct rf_status_snapshot *status = rf_alloc(sizeof(*status));
     status->history = rf_history_new();
     status->hot_keys = rf_hot_keys_new();
-    (void)pthread_mutex_init(&status->lock, nullptr); /* cannot fail without attributes */
+    pthread_mutex_init(&status->lock, nullptr); /* cannot fail without attributes */
     return status;
 }
 
@@ -31,7 +31,7 @@ void rf_status_snapshot_free(struct rf_status_snapshot *status)
     if (status != nullptr) {
         rf_history_free(status->history);
         rf_hot_keys_free(status->hot_keys);
-        (void)pthread_mutex_destroy(&status->lock);
+        pthread_mutex_destroy(&status->lock);
         free(status);
     }
 }
@@ -48,9 +48,9 @@ struct rf_hot_keys *rf_status_snapshot_hot_keys(struct rf_status_snapshot *statu
 
 static void copy(struct rf_status_snapshot *status, void *to, const void *from, size_t size)
 {
-    (void)pthread_mutex_lock(&status->lock);
+    pthread_mutex_lock(&status->lock);
     memcpy(to, from, size);
-    (void)pthread_mutex_unlock(&status->lock);
+    pthread_mutex_unlock(&status->lock);
 }
 
 void rf_status_snapshot_set_digests(struct rf_status_snapshot *status,

@@ -141,7 +141,7 @@ static void list_registries(const struct rf_gossip_source *source, bool are_runn
         const struct known_node *known = RF_CONTAINER(link, struct known_node, in_registries);
         if (rf_member_state_is_running(known->state) == are_running) {
             struct rf_gossip_registry *registry = &registries->items[registries->count++];
-            (void)snprintf(registry->name, sizeof(registry->name), "%s", known->key.name);
+            snprintf(registry->name, sizeof(registry->name), "%s", known->key.name);
             registry->address = known->address;
             registry->state = known->state;
         }

@@ -228,7 +228,7 @@ static bool apply(struct rf_mirror *mirror, struct entry *entry,
 
 uint64_t rf_mirror_put(struct rf_mirror *mirror, const struct rf_source_group *group)
 {
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     struct entry *entry = rf_map_find(&mirror->entries, group->name, nullptr);
     if (entry == nullptr &&
         (entry = rf_map_add(&mirror->entries, sizeof(*entry), group->name, nullptr)) != nullptr) {
@@ -236,26 +236,26 @@ uint64_t rf_mirror_put(struct rf_mirror *mirror, const struct rf_source_group *g
     }
     const uint64_t sequence =
         entry != nullptr && apply(mirror, entry, group) ? mirror->sequence : 0;
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     wake(mirror->source.fd);
     return sequence;
 }
 
 void rf_mirror_begin_list(struct rf_mirror *mirror)
 {
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     mirror->list_number++;
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
 }
 
 void rf_mirror_keep(struct rf_mirror *mirror, const char *group)
 {
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     struct entry *entry = rf_map_find(&mirror->entries, group, nullptr);
     if (entry != nullptr) {
         entry->list_number = mirror->list_number;
     }
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
 }
 
 /* Needs the lock. `namespace` NULL stands for all groups. */
@@ -272,26 +272,26 @@ static void remove_unlisted(struct rf_mirror *mirror, const char *namespace)
 
 void rf_mirror_end_list(struct rf_mirror *mirror)
 {
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     remove_unlisted(mirror, nullptr);
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     wake(mirror->source.fd);
 }
 
 void rf_mirror_confirm_namespace(struct rf_mirror *mirror, size_t index, uint64_t at_ns)
 {
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     if (mirror->confirmed.namespace_stale_ns[index] == 0) {
         remove_unlisted(mirror, mirror->config.namespaces[index]);
     }
     mirror->confirmed.namespace_stale_ns[index] = at_ns + mirror->config.stale_after_ms * RF_MS;
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     wake(mirror->source.fd);
 }
 
 void rf_mirror_confirm(struct rf_mirror *mirror, uint64_t at_ns, uint64_t version)
 {
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     struct confirmation *confirmed = &mirror->confirmed;
     if (!confirmed->is_set || confirmed->is_restored || (int64_t)at_ns >= confirmed->at_ns) {
         confirmed->is_set = true;
@@ -301,16 +301,16 @@ void rf_mirror_confirm(struct rf_mirror *mirror, uint64_t at_ns, uint64_t versio
     }
     mirror->status.error[0] = '\0';
     mirror->failures_count = 0;
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     wake(mirror->source.fd);
 }
 
 void rf_mirror_set_partial(struct rf_mirror *mirror, bool is_partial)
 {
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     const bool is_changed = mirror->confirmed.is_partial != is_partial;
     mirror->confirmed.is_partial = is_partial;
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     if (is_changed) {
         wake(mirror->source.fd);
     }
@@ -318,18 +318,18 @@ void rf_mirror_set_partial(struct rf_mirror *mirror, bool is_partial)
 
 void rf_mirror_set_full(struct rf_mirror *mirror, bool is_full)
 {
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     mirror->status.is_full = is_full;
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
 }
 
 void rf_mirror_fail(struct rf_mirror *mirror, const char *text)
 {
     char clean[RF_EXTERNAL_TEXT_SIZE];
-    (void)snprintf(clean, sizeof(clean), "%s", text);
+    snprintf(clean, sizeof(clean), "%s", text);
     rf_text_clean(clean);
     const uint64_t hash = XXH3_64bits(clean, strlen(clean));
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     bool is_new = strcmp(mirror->status.error, clean) != 0;
     /* The source may try several server addresses in turn, and get a different error text from
      * each. So compare the text with all texts logged during this outage, not only with the
@@ -342,7 +342,7 @@ void rf_mirror_fail(struct rf_mirror *mirror, const char *text)
     if (should_log && mirror->failures_count < FAILURES_MAX) {
         mirror->failures[mirror->failures_count++] = hash;
     }
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     if (should_log) {
         rf_log(&mirror->config.log, RF_LOG_WARN, "source_failed source=%s error=\"%s\"",
                name_of(mirror), clean);
@@ -354,10 +354,10 @@ void rf_mirror_skip(struct rf_mirror *mirror, const char *list, const char *obje
 {
     char text[RF_EXTERNAL_TEXT_SIZE] = "";
     if (reason != nullptr) {
-        (void)snprintf(text, sizeof(text), "%.255s: %s", object, reason);
+        snprintf(text, sizeof(text), "%.255s: %s", object, reason);
         rf_text_clean(text);
     }
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     struct skipped *item = rf_map_find(&mirror->skipped, object, list);
     const bool is_new = reason != nullptr && (item == nullptr || strcmp(item->text, text) != 0);
     if (is_new && item == nullptr && mirror->skipped.table.count < SKIPPED_MAX) {
@@ -371,7 +371,7 @@ void rf_mirror_skip(struct rf_mirror *mirror, const char *list, const char *obje
     }
     mirror->status.skipped_total += is_new;
     const bool should_log = is_new && may_log(mirror);
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     if (should_log) {
         rf_log(&mirror->config.log, RF_LOG_WARN,
                "object_skipped source=%s error=\"%s\" text=\"correct it in its source\"",
@@ -381,43 +381,43 @@ void rf_mirror_skip(struct rf_mirror *mirror, const char *list, const char *obje
 
 void rf_mirror_sweep_skipped(struct rf_mirror *mirror, const char *list, uint64_t since_ns)
 {
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     RF_MAP_EACH(item, &mirror->skipped, struct skipped) {
         if (item->reported_ns < since_ns && strcmp(item->key.group, list) == 0) {
             rf_map_delete(&mirror->skipped, item);
         }
     }
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
 }
 
 const struct rf_group_state *rf_mirror_find(struct rf_mirror *mirror, const char *group)
 {
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     const struct entry *entry = rf_map_find(&mirror->entries, group, nullptr);
     const struct rf_group_state *found =
         entry != nullptr && entry->group.is_claimed ? &entry->group : nullptr;
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     return found;
 }
 
 void rf_mirror_visit(struct rf_mirror *mirror, void (*visit)(void *context, const char *group),
                      void *context)
 {
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     RF_MAP_EACH(entry, &mirror->entries, struct entry) {
         if (entry->group.is_claimed) {
             visit(context, entry->key.name);
         }
     }
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
 }
 
 uint64_t rf_mirror_token(struct rf_mirror *mirror, const char *group)
 {
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     const struct entry *entry = rf_map_find(&mirror->entries, group, nullptr);
     const uint64_t token = entry != nullptr ? entry->highest_token : mirror->removed_token;
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     return token;
 }
 
@@ -429,11 +429,11 @@ static bool is_waiting(const struct entry *entry, enum queue queue, uint64_t seq
 
 bool rf_mirror_shows(struct rf_mirror *mirror, const char *group, uint64_t sequence)
 {
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     const struct entry *entry = rf_map_find(&mirror->entries, group, nullptr);
     const bool is_shown =
         !is_waiting(entry, UNREPORTED, sequence) && !is_waiting(entry, UNPUBLISHED, sequence);
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     return is_shown;
 }
 
@@ -502,7 +502,7 @@ static void make_event(struct rf_mirror *mirror, const struct entry *entry)
 static int next(struct rf_source *source, struct rf_source_event *ret_event)
 {
     struct rf_mirror *mirror = mirror_of(source);
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     rf_group_state_release(&mirror->replaced.group);
     struct entry *entry = first_of(mirror, UNREPORTED);
     if (entry != nullptr) {
@@ -518,7 +518,7 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
         (void)eventfd_read(source->fd, &count);
         mirror->applied = mirror->confirmed;
     }
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     *ret_event = (struct rf_source_event){.kind = RF_SOURCE_GROUP, .group = &mirror->event};
     return entry != nullptr;
 }
@@ -526,12 +526,12 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
 static int snapshot(struct rf_source *source, struct rf_source_event *ret_event)
 {
     struct rf_mirror *mirror = mirror_of(source);
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     RF_MAP_EACH(entry, &mirror->entries, struct entry) {
         entry->in_catalog.is_valid = false;
         enqueue(mirror, UNREPORTED, entry, mirror->sequence + 1);
     }
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     wake(source->fd);
     *ret_event = (struct rf_source_event){.kind = RF_SOURCE_SNAPSHOT};
     return 0;
@@ -582,7 +582,7 @@ static uint64_t published(struct rf_source *source, const struct rf_catalog *cat
     struct rf_mirror *mirror = mirror_of(source);
     const uint64_t now_ns = rf_clock_ns();
     uint64_t next_ns = stale_at_ns(mirror) > now_ns ? stale_at_ns(mirror) : UINT64_MAX;
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     bool has_shown = false;
     struct entry *entry;
     for (struct entry *later = first_of(mirror, UNPUBLISHED); (entry = later) != nullptr;) {
@@ -594,7 +594,7 @@ static uint64_t published(struct rf_source *source, const struct rf_catalog *cat
             next_ns = is_complete ? rf_earlier(next_ns, entry->wait.end_ns) : next_ns;
         }
     }
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     if (has_shown) {
         wake(mirror->published_fd);
     }
@@ -606,10 +606,10 @@ static uint64_t published(struct rf_source *source, const struct rf_catalog *cat
 static void tick(struct rf_source *source)
 {
     struct rf_mirror *mirror = mirror_of(source);
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     const bool is_unsaved = !mirror->is_encoded || first_of(mirror, UNSAVED) != nullptr ||
                             mirror->confirmed.is_set != mirror->is_list_saved;
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     if (is_unsaved) {
         rf_log_file_wake(mirror->file);
     }
@@ -618,7 +618,7 @@ static void tick(struct rf_source *source)
 static void describe(struct rf_source *source, struct rf_external_status *ret_status)
 {
     struct rf_mirror *mirror = mirror_of(source);
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     const uint64_t now_ns = rf_clock_ns();
     *ret_status = mirror->status;
     ret_status->skipped_count = mirror->skipped.table.count;
@@ -629,7 +629,7 @@ static void describe(struct rf_source *source, struct rf_external_status *ret_st
             strcpy(ret_status->skipped, item->text);
         }
     }
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     const int64_t since_ns =
         mirror->applied.is_set ? mirror->applied.at_ns : (int64_t)mirror->started_ns;
     ret_status->is_on = true;
@@ -653,10 +653,10 @@ static void encode_entry(struct rf_mirror *mirror, struct entry *entry, struct r
     const bool is_difference = before.is_valid && !rf_group_state_is_empty(&entry->group);
     enqueue(mirror, SAVING, entry, UINT64_MAX);
     dequeue(mirror, UNSAVED, entry);
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     rf_group_encode(entry->key.name, is_difference ? &before.group : nullptr, &entry->in_file.group,
                     highest_token, out);
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     rf_group_state_release(&before.group);
     dequeue(mirror, SAVING, entry);
 }
@@ -668,7 +668,7 @@ static void encode(void *context, uint64_t *version, struct rf_log_output *out)
 {
     struct rf_mirror *mirror = context;
     RfGroups__Head head = RF_GROUPS__HEAD__INIT;
-    (void)pthread_mutex_lock(&mirror->lock);
+    pthread_mutex_lock(&mirror->lock);
     if (*version == 0) {
         RF_MAP_EACH(entry, &mirror->entries, struct entry) {
             entry->in_file.is_valid = false;
@@ -690,7 +690,7 @@ static void encode(void *context, uint64_t *version, struct rf_log_output *out)
         is_done = entry == last;
         encode_entry(mirror, entry, out);
     }
-    (void)pthread_mutex_unlock(&mirror->lock);
+    pthread_mutex_unlock(&mirror->lock);
     if (confirmed.is_set) {
         const uint64_t age_ns = (uint64_t)((int64_t)rf_clock_ns() - confirmed.at_ns);
         RfGroups__Confirmation saved = RF_GROUPS__CONFIRMATION__INIT;
@@ -784,7 +784,7 @@ int rf_mirror_new(const struct rf_mirror_config *config, struct rf_mirror **ret_
     mirror->scope_hash = XXH3_64bits(config->scope, strlen(config->scope));
     mirror->started_ns = rf_clock_ns();
     mirror->logged_state = RF_CLUSTER_UNAVAILABLE;
-    (void)pthread_mutex_init(&mirror->lock, nullptr); /* cannot fail without attributes */
+    pthread_mutex_init(&mirror->lock, nullptr); /* cannot fail without attributes */
     int code = 0;
     if (mirror->source.fd < 0 || mirror->published_fd < 0) {
         code = rf_error_set(err, -EMFILE, "%s: eventfd: %s", name_of(mirror), strerror(errno));
@@ -814,6 +814,6 @@ void rf_mirror_free(struct rf_mirror *mirror)
     rf_map_fini(&mirror->skipped);
     (void)close(mirror->source.fd); /* either descriptor may be -1 */
     (void)close(mirror->published_fd);
-    (void)pthread_mutex_destroy(&mirror->lock);
+    pthread_mutex_destroy(&mirror->lock);
     free(mirror);
 }

@@ -334,7 +334,7 @@ void rf_log_file_stream(struct rf_log_output *out)
 {
     if (!out->write->is_streaming) {
         out->write->is_streaming = true;
-        (void)pthread_mutex_unlock(&out->write->file->lock);
+        pthread_mutex_unlock(&out->write->file->lock);
     }
 }
 
@@ -396,7 +396,7 @@ static void save(struct rf_log_file *file)
     }
     file->size += out.size;
     file->size_max = error == 0 ? file->size_max : 0;
-    (void)pthread_mutex_lock(&file->lock);
+    pthread_mutex_lock(&file->lock);
     if (!file->is_abandoned) {
         report(file, error);
     }
@@ -418,11 +418,11 @@ static void *run(void *context)
         (void)eventfd_read(file->wake_fd, &count); /* it need not be readable */
         atomic_store(&file->is_woken, false);
         const bool is_last = atomic_load(&file->is_closing);
-        (void)pthread_mutex_lock(&file->lock);
+        pthread_mutex_lock(&file->lock);
         if (!file->is_abandoned) {
             save(file);
         }
-        (void)pthread_mutex_unlock(&file->lock);
+        pthread_mutex_unlock(&file->lock);
         if (is_last) {
             return nullptr;
         }
@@ -469,7 +469,7 @@ static void free_file(struct rf_log_file *file)
 {
     (void)close(file->config.dir_fd); /* either may be -1 */
     (void)close(file->wake_fd);
-    (void)pthread_mutex_destroy(&file->lock);
+    pthread_mutex_destroy(&file->lock);
     free(file);
 }
 
@@ -485,7 +485,7 @@ int rf_log_file_open(const struct rf_log_file_config *config, struct rf_log_file
         return rf_error_set(err, -ENOMEM, "%s: out of memory", config->name);
     }
     file->config = *config;
-    (void)pthread_mutex_init(&file->lock, nullptr); /* cannot fail without attributes */
+    pthread_mutex_init(&file->lock, nullptr); /* cannot fail without attributes */
     file->config.dir_fd = fcntl(config->dir_fd, F_DUPFD_CLOEXEC, 0);
     file->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     code = file->config.dir_fd < 0 || file->wake_fd < 0 ? -EMFILE
@@ -514,9 +514,9 @@ void rf_log_file_close(struct rf_log_file *file)
             return;
         }
     }
-    (void)pthread_mutex_lock(&file->lock);
+    pthread_mutex_lock(&file->lock);
     file->is_abandoned = true;
-    (void)pthread_mutex_unlock(&file->lock);
+    pthread_mutex_unlock(&file->lock);
     rf_log(&file->config.log, RF_LOG_WARN,
            "save_abandoned file=%s text=\"the disk does not respond, so the latest changes may not "
            "be saved\"",

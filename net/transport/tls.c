@@ -71,11 +71,8 @@ static int bio_write(BIO *bio, const char *data, size_t size, size_t *ret_size)
     return 1;
 }
 
-static long bio_control(BIO *bio, int command, long number, void *pointer)
+static long bio_control(BIO *, int command, long, void *)
 {
-    (void)bio;
-    (void)number;
-    (void)pointer;
     return command == BIO_CTRL_FLUSH;
 }
 
@@ -166,11 +163,9 @@ static int use_file(struct rf_tls_context *context, const char *option, const ch
 }
 
 /* ALPN only satisfies the client: the decrypted bytes select the protocol. */
-static int select_protocol(SSL *ssl, const unsigned char **ret_name, unsigned char *ret_size,
-                           const unsigned char *offered, unsigned offered_size, void *context)
+static int select_protocol(SSL *, const unsigned char **ret_name, unsigned char *ret_size,
+                           const unsigned char *offered, unsigned offered_size, void *)
 {
-    (void)ssl;
-    (void)context;
     static const unsigned char ours[] = "\x02h2\x08http/1.1";
     unsigned char *name;
     if (SSL_select_next_proto(&name, ret_size, ours, sizeof(ours) - 1, offered, offered_size) !=

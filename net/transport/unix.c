@@ -143,7 +143,7 @@ int rf_unix_listener_open(const char *path, struct rf_unix_listener *ret_listene
     }
     struct rf_unix_listener made = {.fd = -1};
     memcpy(made.path, path, size + 1);
-    (void)snprintf(made.lock_path, sizeof(made.lock_path), "%s.lock", path);
+    snprintf(made.lock_path, sizeof(made.lock_path), "%s.lock", path);
     made.lock_fd = lock(path, made.lock_path, err);
     if (made.lock_fd < 0) {
         return made.lock_fd;

@@ -125,9 +125,8 @@ static void dialogue_feed(struct dialogue *d)
     }
 }
 
-static void dialogue_wake(void *context, struct rf_client_state *client_state)
+static void dialogue_wake(void *context, struct rf_client_state *)
 {
-    (void)client_state;
     struct dialogue *d = context;
     d->deadline_ns = d->context.now_ns;
 }

@@ -35,8 +35,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         char written[RF_HOST_SIZE_MAX + 16];
         const bool is_ipv6 = strchr(host_port.host, ':') != nullptr;
         RF_ASSERT(host_port.port >= 1 && rf_text_is_clean(host_port.host));
-        (void)snprintf(written, sizeof(written), "%s%s%s:%u", is_ipv6 ? "[" : "", host_port.host,
-                       is_ipv6 ? "]" : "", host_port.port);
+        snprintf(written, sizeof(written), "%s%s%s:%u", is_ipv6 ? "[" : "", host_port.host,
+                 is_ipv6 ? "]" : "", host_port.port);
         struct rf_host_port again = {.port = 0};
         const int code = rf_host_port_parse(written, 0, &again, nullptr);
         RF_ASSERT(code == 0 && again.port == host_port.port);

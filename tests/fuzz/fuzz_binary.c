@@ -75,10 +75,8 @@ static void send_all(struct rf_peer *peer, const struct rf_service_context *cont
     RF_ASSERT(rf_binary_protocol.finish(peer, false));
 }
 
-static void ignore_wake(void *context, struct rf_client_state *client_state)
+static void ignore_wake(void *, struct rf_client_state *)
 {
-    (void)context;
-    (void)client_state;
 }
 
 /* Executes the writes, and closes the connection. */

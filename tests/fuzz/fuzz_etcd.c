@@ -16,9 +16,8 @@ static struct rf_etcd_seals *seals;
 static uint64_t highest; /* of the group "web" */
 
 /* The reconciler must take each member as it is, and never apply a local default. */
-static bool publish(void *context, const struct rf_source_group *group)
+static bool publish(void *, const struct rf_source_group *group)
 {
-    (void)context;
     RF_ASSERT(strcmp(group->name, RF_REGISTRY_GROUP) != 0);
     RF_ASSERT(group->fencing_token <= RF_FENCING_TOKEN_MAX);
     if (strcmp(group->name, "web") == 0 && group->fencing_token != 0 && !group->keeps_token) {
@@ -41,29 +40,24 @@ static bool publish(void *context, const struct rf_source_group *group)
     return true;
 }
 
-static uint64_t highest_token(void *context, const char *group)
+static uint64_t highest_token(void *, const char *group)
 {
-    (void)context;
     return strcmp(group, "web") == 0 ? highest : 0;
 }
 
-static void on_changed(void *context, const struct rf_etcd_entry *before,
+static void on_changed(void *, const struct rf_etcd_entry *before,
                        const struct rf_etcd_entry *after)
 {
-    (void)context;
     RF_ASSERT(before != after);
 }
 
-static int on_committed(void *context, const struct rf_etcd_group *group, int64_t revision)
+static int on_committed(void *, const struct rf_etcd_group *group, int64_t revision)
 {
-    (void)context;
     return rf_etcd_seals_update(seals, group, revision);
 }
 
-static void on_skipped(void *context, struct rf_slice key, const char *reason)
+static void on_skipped(void *, struct rf_slice, const char *reason)
 {
-    (void)context;
-    (void)key;
     RF_ASSERT(reason == nullptr || reason[0] != '\0');
 }
 

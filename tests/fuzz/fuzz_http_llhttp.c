@@ -65,10 +65,8 @@ static int on_header_field(llhttp_t *parser, const char *data, size_t size)
     return 0;
 }
 
-static int on_chunk_extension_value(llhttp_t *parser, const char *data, size_t size)
+static int on_chunk_extension_value(llhttp_t *parser, const char *, size_t)
 {
-    (void)data;
-    (void)size;
     ((struct reference *)parser->data)->has_extension_value = true;
     return 0;
 }

@@ -28,16 +28,13 @@ static bool put(struct rf_kubernetes_context *context, const struct rf_source_gr
     return true;
 }
 
-static void skip(struct rf_kubernetes_context *context, const char *object, const char *reason)
+static void skip(struct rf_kubernetes_context *, const char *object, const char *reason)
 {
-    (void)context;
     RF_ASSERT(strlen(object) > 0 && (reason == nullptr || strlen(reason) > 0));
 }
 
-static const struct rf_group_state *find(struct rf_kubernetes_context *context, const char *group)
+static const struct rf_group_state *find(struct rf_kubernetes_context *, const char *)
 {
-    (void)context;
-    (void)group;
     return nullptr;
 }
 
@@ -46,8 +43,8 @@ static void list_nothing(struct rf_reflector *reflector, enum rf_reflector_chann
 {
     struct rf_reflector_request request;
     char page[128];
-    (void)snprintf(page, sizeof(page),
-                   "{\"kind\":\"%s\",\"metadata\":{\"resourceVersion\":\"1\"},\"items\":[]}", kind);
+    snprintf(page, sizeof(page),
+             "{\"kind\":\"%s\",\"metadata\":{\"resourceVersion\":\"1\"},\"items\":[]}", kind);
     RF_ASSERT(rf_reflector_begin(reflector, channel, RF_S, &request));
     rf_reflector_receive(reflector, channel, rf_slice_text(page), RF_S);
     rf_reflector_end(reflector, channel, 200, nullptr, RF_S);

@@ -59,9 +59,8 @@ static uint64_t moves_of(const struct rf_ring *before, const struct rf_ring *aft
     return sum;
 }
 
-static bool is_odd(struct rf_ring_filter *filter, uint16_t slot)
+static bool is_odd(struct rf_ring_filter *, uint16_t slot)
 {
-    (void)filter;
     return slot % 2 == 1;
 }
 
@@ -111,8 +110,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (size_t total = 0; count < size / 3 && count < MEMBERS_MAX && total < POINTS_MAX; count++) {
         const uint8_t *bytes = &data[3 * count];
         const uint32_t points = (bytes[1] + 1U) << bytes[2] % 10;
-        (void)snprintf(texts[count][0], sizeof(texts[0][0]), "%zu", count * 37 % 211);
-        (void)snprintf(texts[count][1], sizeof(texts[0][1]), "%u", bytes[0]);
+        snprintf(texts[count][0], sizeof(texts[0][0]), "%zu", count * 37 % 211);
+        snprintf(texts[count][1], sizeof(texts[0][1]), "%u", bytes[0]);
         members[count] = (struct rf_ring_member){
             texts[count][0], points < MEMBER_POINTS_MAX ? points : MEMBER_POINTS_MAX,
             texts[count][1], nullptr, nullptr};

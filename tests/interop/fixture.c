@@ -99,9 +99,8 @@ void fixture_at_end(void (*end)(void))
     fixture.ends[fixture.ends_count++] = end;
 }
 
-int fixture_begin(void **state)
+int fixture_begin(void **)
 {
-    (void)state;
     memset(&fixture, 0, sizeof(fixture));
     const char *temporary = getenv("TMPDIR");
     snprintf(fixture.directory, sizeof(fixture.directory), "%s/regfast-XXXXXX",
@@ -132,9 +131,8 @@ static void log_print(const char *path)
     fclose(file);
 }
 
-int fixture_end(void **state)
+int fixture_end(void **)
 {
-    (void)state;
     while (fixture.ends_count > 0) {
         fixture.ends[--fixture.ends_count]();
     }

@@ -52,9 +52,8 @@ static int run_both(void)
     return cmocka_run_group_tests(tests, nullptr, nullptr);
 }
 
-static void a_scenario_that_fails_leaves_nothing_behind(void **state)
+static void a_scenario_that_fails_leaves_nothing_behind(void **)
 {
-    (void)state;
     (void)fflush(nullptr);
     pid_t child = fork();
     assert_true(child >= 0);
@@ -71,9 +70,8 @@ static void a_scenario_that_fails_leaves_nothing_behind(void **state)
     assert_int_equal(WEXITSTATUS(status), 1);
 }
 
-int main(int argc, char **argv)
+int main(int argc, char **)
 {
-    (void)argv;
     if (argc > 1) {
         return run_both();
     }

@@ -503,9 +503,8 @@ static struct {
 } load;
 
 /* Each change of tags is gossip of everybody, and members that come and go are streams. */
-static void *make_load(void *context)
+static void *make_load(void *)
 {
-    (void)context;
     for (unsigned i = 0; !atomic_load(&beside.is_over); i++) {
         char value[400];
         memset(value, 'a' + (int)(i % 26), sizeof(value) - 1);

@@ -14,9 +14,8 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-static void a_literal_address_is_there_at_once(void **state)
+static void a_literal_address_is_there_at_once(void **)
 {
-    (void)state;
     struct rf_host_port host_port = {.host = "127.0.0.9", .port = 7370};
     struct rf_lookup *lookup = nullptr;
     int event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
@@ -31,9 +30,8 @@ static void a_literal_address_is_there_at_once(void **state)
     close(event_fd);
 }
 
-static void a_literal_v6_address_is_there_at_once(void **state)
+static void a_literal_v6_address_is_there_at_once(void **)
 {
-    (void)state;
     struct rf_host_port host_port = {.host = "::1", .port = 1};
     struct rf_lookup *lookup = nullptr;
     assert_int_equal(rf_lookup_start(&host_port, -1, &lookup, nullptr), 0);
@@ -60,18 +58,16 @@ static int resolve(const char *host, struct rf_address *addresses, struct rf_err
     return result;
 }
 
-static void a_name_is_resolved_on_another_thread(void **state)
+static void a_name_is_resolved_on_another_thread(void **)
 {
-    (void)state;
     struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX];
     struct rf_error err = {};
     assert_true(resolve("localhost", addresses, &err) >= 1);
     assert_int_equal(addresses[0].port, 7370);
 }
 
-static void an_unknown_name_is_an_error_that_names_it(void **state)
+static void an_unknown_name_is_an_error_that_names_it(void **)
 {
-    (void)state;
     struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX];
     struct rf_error err = {};
     /* A label of 64 letters is not allowed in DNS: no server is asked. */
@@ -82,9 +78,8 @@ static void an_unknown_name_is_an_error_that_names_it(void **state)
     assert_non_null(strstr(err.text, "aaaa"));
 }
 
-static void a_lookup_that_nobody_wants_ends_by_itself(void **state)
+static void a_lookup_that_nobody_wants_ends_by_itself(void **)
 {
-    (void)state;
     struct rf_host_port host_port = {.host = "localhost", .port = 7370};
     int event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     struct rf_lookup *lookup = nullptr;
@@ -98,9 +93,8 @@ static void a_lookup_that_nobody_wants_ends_by_itself(void **state)
     close(watch_fd);
 }
 
-static void no_descriptor_is_an_error(void **state)
+static void no_descriptor_is_an_error(void **)
 {
-    (void)state;
     struct rf_host_port host_port = {.host = "localhost", .port = 7370};
     struct rf_lookup *lookup = nullptr;
     struct rf_error err = {};

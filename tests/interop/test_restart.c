@@ -32,7 +32,7 @@ static struct process *registry_start(const char *gossip_option)
 static struct process *service_start(const char *id)
 {
     char own[64];
-    (void)snprintf(own, sizeof(own), "%s:0", fixture_host());
+    snprintf(own, sizeof(own), "%s:0", fixture_host());
     return process_start(id, ARGUMENTS(regfast_program, "register", "-check", "none", "-group",
                                        "web", "-id", id, "-addr", "10.0.0.1:80", "-bind", own,
                                        "-registries", bind_address));
@@ -52,8 +52,8 @@ static size_t services_count(void)
 
 static void locations_choose(void)
 {
-    (void)snprintf(bind_address, sizeof(bind_address), "%s:%u", fixture_host(), fixture_port());
-    (void)snprintf(addr, sizeof(addr), "%s:%u", fixture_host(), fixture_port());
+    snprintf(bind_address, sizeof(bind_address), "%s:%u", fixture_host(), fixture_port());
+    snprintf(addr, sizeof(addr), "%s:%u", fixture_host(), fixture_port());
 }
 
 SCENARIO(services_are_back_soon_after_a_restart_that_took_long)
@@ -94,7 +94,7 @@ int main(int argc, char **argv)
         scenario_test(services_that_joined_a_registry_while_it_left_are_there_after_its_restart),
     };
     if (argc != 3) {
-        (void)fprintf(stderr, "usage: %s REGISTRY REGFAST\n", argv[0]);
+        fprintf(stderr, "usage: %s REGISTRY REGFAST\n", argv[0]);
         return 2;
     }
     registry_program = argv[1];

@@ -12,9 +12,8 @@
 
 static int wanted;
 
-static void leaks(void **state)
+static void leaks(void **)
 {
-    (void)state;
     void *volatile memory = malloc(100);
     assert_non_null(memory);
     memory = nullptr;

@@ -95,7 +95,7 @@ static const struct rf_options options = {table, sizeof(table) / sizeof(table[0]
 
 static int usage(const char *text)
 {
-    (void)fprintf(stderr, "regsim: %s\n", text);
+    fprintf(stderr, "regsim: %s\n", text);
     return EXIT_USAGE;
 }
 
@@ -105,20 +105,19 @@ static int end_printing(void)
     if (fflush(stdout) == 0 && ferror(stdout) == 0) {
         return 0;
     }
-    (void)fputs("regsim: standard output: cannot write\n", stderr);
+    fputs("regsim: standard output: cannot write\n", stderr);
     return EXIT_FAILED;
 }
 
 static int help(void)
 {
-    (void)puts("usage: regsim --scenario NAME [OPTION]...\n"
-               "       regsim --list\n\n"
-               "Simulates a cluster that runs the real gossip code on a virtual clock, "
-               "and\ncompares the results with the scenario's aims.\n");
+    puts("usage: regsim --scenario NAME [OPTION]...\n"
+         "       regsim --list\n\n"
+         "Simulates a cluster that runs the real gossip code on a virtual clock, "
+         "and\ncompares the results with the scenario's aims.\n");
     rf_options_print(&options, UINT32_MAX, stdout);
-    (void)puts(
-        "\nExit status: 0 every aim is met, 1 one is missed or the report cannot be written,\n"
-        "2 wrong usage. A violated invariant aborts the program.");
+    puts("\nExit status: 0 every aim is met, 1 one is missed or the report cannot be written,\n"
+         "2 wrong usage. A violated invariant aborts the program.");
     return end_printing();
 }
 
@@ -126,19 +125,19 @@ static int list(void)
 {
     for (size_t i = 0; i < rf_scenarios_count; i++) {
         const struct rf_scenario *scenario = &rf_scenarios[i];
-        (void)printf("%s\n", scenario->name);
+        printf("%s\n", scenario->name);
         rf_options_print_text(scenario->what, 4, stdout);
-        (void)printf("    ");
+        printf("    ");
         if (scenario->members > 0) {
-            (void)printf("--members %zu ", scenario->members);
+            printf("--members %zu ", scenario->members);
         }
         if (scenario->seeds > 0) {
-            (void)printf("--seeds %zu ", scenario->seeds);
+            printf("--seeds %zu ", scenario->seeds);
         }
         if (scenario->duration_s > 0) {
-            (void)printf("--duration %" PRIu64 "s", scenario->duration_s);
+            printf("--duration %" PRIu64 "s", scenario->duration_s);
         }
-        (void)puts("");
+        puts("");
     }
     return end_printing();
 }
@@ -203,7 +202,7 @@ static int run_scenario(const struct rf_scenario *scenario, const char *command)
     double start_s = processor_s();
     scenario->run(&run);
     if (run.has_progress) {
-        (void)fputs("\r\033[K", stderr);
+        fputs("\r\033[K", stderr);
     }
     struct rf_report_head head = {.scenario = scenario->name,
                                   .what = scenario->what,
@@ -221,7 +220,7 @@ static int run_scenario(const struct rf_scenario *scenario, const char *command)
         code = rf_report_plot(&run.report, &head, arguments.plot, &err);
     }
     if (code < 0) {
-        (void)fprintf(stderr, "regsim: %s\n", err.text);
+        fprintf(stderr, "regsim: %s\n", err.text);
     }
     bool is_good = code == 0 && rf_report_passes(&run.report);
     rf_report_fini(&run.report);
@@ -237,18 +236,18 @@ int main(int argc, char **argv)
     struct rf_error err = {};
     int rest = rf_options_parse(&options, argc, argv, &given, &err);
     if (rest < 0) {
-        (void)fprintf(stderr, "regsim: %s; see regsim --help\n", err.text);
+        fprintf(stderr, "regsim: %s; see regsim --help\n", err.text);
         return EXIT_USAGE;
     }
     if (arguments.is_help) {
         return help();
     }
     if (arguments.is_version) {
-        (void)printf("regsim %s\n", RF_VERSION);
+        printf("regsim %s\n", RF_VERSION);
         return end_printing();
     }
     if (rest > 0) {
-        (void)fprintf(stderr, "regsim: '%s': no arguments are taken; see regsim --help\n", argv[0]);
+        fprintf(stderr, "regsim: '%s': no arguments are taken; see regsim --help\n", argv[0]);
         return EXIT_USAGE;
     }
     if (arguments.is_list) {
@@ -259,8 +258,8 @@ int main(int argc, char **argv)
     }
     const struct rf_scenario *scenario = rf_scenario_find(arguments.scenario);
     if (scenario == nullptr) {
-        (void)fprintf(stderr, "regsim: --scenario '%s': unknown; see regsim --list\n",
-                      arguments.scenario);
+        fprintf(stderr, "regsim: --scenario '%s': unknown; see regsim --list\n",
+                arguments.scenario);
         return EXIT_USAGE;
     }
     if (check_meaning(scenario, &err) < 0) {

@@ -113,10 +113,10 @@ void rf_report_row(struct rf_report *report, double value, const char *unit, enu
         grown(report->rows, report->rows_count, &report->rows_capacity, sizeof(report->rows[0]));
     struct rf_row *row = &report->rows[report->rows_count++];
     *row = (struct rf_row){.value = value, .aim = aim, .bound = bound};
-    (void)snprintf(row->unit, sizeof(row->unit), "%s", unit);
+    snprintf(row->unit, sizeof(row->unit), "%s", unit);
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(row->what, sizeof(row->what), format, args);
+    vsnprintf(row->what, sizeof(row->what), format, args);
     va_end(args);
 }
 
@@ -127,10 +127,10 @@ struct rf_curve *rf_report_curve(struct rf_report *report, const char *panel, co
                            sizeof(report->curves[0]));
     struct rf_curve *curve = &report->curves[report->curves_count++];
     *curve = (struct rf_curve){.is_log = is_log};
-    (void)snprintf(curve->panel, sizeof(curve->panel), "%s", panel);
-    (void)snprintf(curve->x_title, sizeof(curve->x_title), "%s", x_title);
-    (void)snprintf(curve->y_title, sizeof(curve->y_title), "%s", y_title);
-    (void)snprintf(curve->name, sizeof(curve->name), "%s", name);
+    snprintf(curve->panel, sizeof(curve->panel), "%s", panel);
+    snprintf(curve->x_title, sizeof(curve->x_title), "%s", x_title);
+    snprintf(curve->y_title, sizeof(curve->y_title), "%s", y_title);
+    snprintf(curve->name, sizeof(curve->name), "%s", name);
     return curve;
 }
 
@@ -170,29 +170,29 @@ bool rf_report_passes(const struct rf_report *report)
 static void put_value(FILE *out, int width, double value)
 {
     if (isnan(value)) {
-        (void)fprintf(out, "%*s", width, "-");
+        fprintf(out, "%*s", width, "-");
     } else if (isinf(value)) {
-        (void)fprintf(out, "%*s", width, "never");
+        fprintf(out, "%*s", width, "never");
     } else if (fabs(value) >= 1000 || floor(value) == value) {
-        (void)fprintf(out, "%*.0f", width, value);
+        fprintf(out, "%*.0f", width, value);
     } else if (fabs(value) >= 0.1) {
-        (void)fprintf(out, "%*.2f", width, value);
+        fprintf(out, "%*.2f", width, value);
     } else {
-        (void)fprintf(out, "%*.2g", width, value);
+        fprintf(out, "%*.2g", width, value);
     }
 }
 
 static void put_row(FILE *out, const struct rf_row *row)
 {
-    (void)fprintf(out, "%-64s ", row->what);
+    fprintf(out, "%-64s ", row->what);
     put_value(out, 10, row->value);
-    (void)fprintf(out, " %-8s", row->unit);
+    fprintf(out, " %-8s", row->unit);
     if (row->aim != RF_AIM_NONE) {
-        (void)fprintf(out, " %s ", row->aim == RF_AIM_AT_MOST ? "<=" : ">=");
+        fprintf(out, " %s ", row->aim == RF_AIM_AT_MOST ? "<=" : ">=");
         put_value(out, 8, row->bound);
-        (void)fprintf(out, "  %s", rf_row_passes(row) ? "PASS" : "FAIL");
+        fprintf(out, "  %s", rf_row_passes(row) ? "PASS" : "FAIL");
     }
-    (void)fputc('\n', out);
+    fputc('\n', out);
 }
 
 static int finish(FILE *out, struct rf_error *err)
@@ -208,19 +208,18 @@ static double speed(const struct rf_report_head *head)
 int rf_report_print(const struct rf_report *report, const struct rf_report_head *head, FILE *out,
                     struct rf_error *err)
 {
-    (void)fprintf(out, "%s: %s\n", head->scenario, head->what);
-    (void)fprintf(out, "seeds %llu..%llu, trace %016llx\n", (unsigned long long)head->seed,
-                  (unsigned long long)(head->seed + head->seeds - 1),
-                  (unsigned long long)head->trace);
+    fprintf(out, "%s: %s\n", head->scenario, head->what);
+    fprintf(out, "seeds %llu..%llu, trace %016llx\n", (unsigned long long)head->seed,
+            (unsigned long long)(head->seed + head->seeds - 1), (unsigned long long)head->trace);
     for (size_t i = 0; i < report->rows_count; i++) {
         put_row(out, &report->rows[i]);
     }
-    (void)fprintf(out,
-                  "%.4g virtual s (%.3g node hours) in %.3g s of one processor: %.4g times as "
-                  "fast; %.3g events\n",
-                  head->virtual_s, head->node_hours, head->processor_s, speed(head),
-                  (double)head->events);
-    (void)fprintf(out, "%s\n", rf_report_passes(report) ? "PASS" : "FAIL");
+    fprintf(out,
+            "%.4g virtual s (%.3g node hours) in %.3g s of one processor: %.4g times as "
+            "fast; %.3g events\n",
+            head->virtual_s, head->node_hours, head->processor_s, speed(head),
+            (double)head->events);
+    fprintf(out, "%s\n", rf_report_passes(report) ? "PASS" : "FAIL");
     return finish(out, err);
 }
 
@@ -255,7 +254,7 @@ int rf_report_json(const struct rf_report *report, const struct rf_report_head *
                    struct rf_error *err)
 {
     char trace[24];
-    (void)snprintf(trace, sizeof(trace), "%016llx", (unsigned long long)head->trace);
+    snprintf(trace, sizeof(trace), "%016llx", (unsigned long long)head->trace);
     json_t *rows = rows_json(report);
     json_t *object =
         rows == nullptr

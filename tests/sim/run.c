@@ -57,9 +57,9 @@ void rf_run_progress(const struct rf_run *run, size_t done, size_t all, const ch
     char text[128];
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(text, sizeof(text), format, args);
+    vsnprintf(text, sizeof(text), format, args);
     va_end(args);
-    (void)fprintf(stderr, "\r\033[K%s: %zu/%zu %s", run->scenario->name, done, all, text);
+    fprintf(stderr, "\r\033[K%s: %zu/%zu %s", run->scenario->name, done, all, text);
     (void)fflush(stderr);
 }
 

@@ -30,7 +30,7 @@ static uint64_t below(struct rf_sim *sim, uint64_t bound)
 
 static void name_of(size_t number, char name[RF_SIM_NAME_SIZE])
 {
-    (void)snprintf(name, RF_SIM_NAME_SIZE, "node-%zu", number);
+    snprintf(name, RF_SIM_NAME_SIZE, "node-%zu", number);
 }
 
 /* Returns the index at which that name runs, or nodes_count. */
@@ -250,9 +250,8 @@ static uint64_t setting(const char *name, uint64_t otherwise)
     return text != nullptr ? strtoull(text, nullptr, 0) : otherwise;
 }
 
-static void a_cluster_under_churn_keeps_its_rings_right_and_comes_to_rest(void **state)
+static void a_cluster_under_churn_keeps_its_rings_right_and_comes_to_rest(void **)
 {
-    (void)state;
     const uint64_t first = setting("RF_SIM_SEED", 1);
     const uint64_t count = setting("RF_SIM_SEEDS", getenv("RF_SIM_SEED") != nullptr ? 1 : 40);
     for (uint64_t seed = first; seed < first + count; seed++) {
@@ -261,18 +260,16 @@ static void a_cluster_under_churn_keeps_its_rings_right_and_comes_to_rest(void *
     }
 }
 
-static void equal_seeds_give_equal_runs(void **state)
+static void equal_seeds_give_equal_runs(void **)
 {
-    (void)state;
     const uint64_t trace = run_churn(77);
     assert_true(run_churn(77) == trace);
     assert_true(run_churn(78) != trace);
 }
 
 /* No node that remains could confirm the registry's suspicions of the old processes. */
-static void a_single_registry_soon_moves_all_names_from_silent_addresses(void **state)
+static void a_single_registry_soon_moves_all_names_from_silent_addresses(void **)
 {
-    (void)state;
     constexpr int MEMBERS = 8;
     struct rf_sim sim;
     rf_sim_init(&sim, 1);
@@ -336,9 +333,8 @@ static void split(struct rf_sim *sim)
     }
 }
 
-static void halves_that_have_purged_each_other_are_listed_again_soon(void **state)
+static void halves_that_have_purged_each_other_are_listed_again_soon(void **)
 {
-    (void)state;
     constexpr int NODES = 200;
     constexpr int RUNS = 4;
     double sum = 0;
@@ -361,9 +357,8 @@ static void halves_that_have_purged_each_other_are_listed_again_soon(void **stat
 }
 
 /* Without the confirmations of other nodes, its suspicions would last six times as long. */
-static void a_resumed_registry_soon_drops_the_members_that_departed_meanwhile(void **state)
+static void a_resumed_registry_soon_drops_the_members_that_departed_meanwhile(void **)
 {
-    (void)state;
     constexpr int NODES = 9;
     constexpr int DEPARTED = 4;
     constexpr int RUNS = 20;
@@ -391,9 +386,8 @@ static void a_resumed_registry_soon_drops_the_members_that_departed_meanwhile(vo
 }
 
 /* For some seconds the other nodes gossip to its old address, so it misses their reports. */
-static void a_moved_registry_soon_drops_a_member_that_dies_at_its_start(void **state)
+static void a_moved_registry_soon_drops_a_member_that_dies_at_its_start(void **)
 {
-    (void)state;
     constexpr int NODES = 32;
     constexpr int MEMBER = 20;
     constexpr int RUNS = 20;
@@ -502,9 +496,8 @@ static double seconds_after_absence(uint64_t seed, size_t count)
     return seconds;
 }
 
-static void a_list_is_right_when_it_has_been_verified_after_an_absence(void **state)
+static void a_list_is_right_when_it_has_been_verified_after_an_absence(void **)
 {
-    (void)state;
     double worst = 0;
     for (uint64_t seed = 1; seed <= 60; seed++) {
         worst = fmax(worst, seconds_after_absence(seed, seed % 10 == 0 ? 200 : 10 + seed % 20));
@@ -529,9 +522,8 @@ static void crash_or_restart(struct rf_sim *sim)
     }
 }
 
-static void steady_churn_does_not_prolong_a_verification(void **state)
+static void steady_churn_does_not_prolong_a_verification(void **)
 {
-    (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++) {
         struct rf_sim sim;
         start_formed(&sim, seed, 40);
@@ -545,10 +537,8 @@ static void steady_churn_does_not_prolong_a_verification(void **state)
 }
 
 /* A newcomer joins first. Two seconds later, one of the old members finds one registry. */
-static void
-all_new_registries_list_the_old_members_when_they_have_verified_their_start(void **state)
+static void all_new_registries_list_the_old_members_when_they_have_verified_their_start(void **)
 {
-    (void)state;
     constexpr int NODES = 64;
     constexpr int NEWCOMER = NODES - 1;
     for (uint64_t seed = 1; seed <= 10; seed++) {
@@ -595,9 +585,8 @@ static bool has_a_twin_lost(const struct rf_sim *sim)
 }
 
 /* No member lists it any more, so it can wait for the name. */
-static void a_process_that_resumes_after_its_replacement_waits(void **state)
+static void a_process_that_resumes_after_its_replacement_waits(void **)
 {
-    (void)state;
     constexpr int NODES = 12;
     constexpr int SECOND = NODES - 1;
     for (uint64_t seed = 1; seed <= 10; seed++) {
@@ -657,9 +646,8 @@ static double seconds_with_twins(uint64_t seed, size_t count)
     return seconds;
 }
 
-static void one_of_two_processes_with_a_name_ends_soon_after_a_partition(void **state)
+static void one_of_two_processes_with_a_name_ends_soon_after_a_partition(void **)
 {
-    (void)state;
     double worst = 0;
     for (uint64_t seed = 1; seed <= 24; seed++) {
         worst = fmax(worst, seconds_with_twins(seed, seed % 8 == 0 ? 100 : 6 + 2 * (seed % 8)));
@@ -678,9 +666,8 @@ static void block_udp(struct rf_sim *sim, size_t index)
     }
 }
 
-static void a_purged_member_without_udp_is_listed_soon_after_its_restart(void **state)
+static void a_purged_member_without_udp_is_listed_soon_after_its_restart(void **)
 {
-    (void)state;
     constexpr int NODES = 48;
     constexpr int MEMBER = 20;
     for (uint64_t seed = 1; seed <= 4; seed++) {

@@ -81,9 +81,8 @@ static void five_join(struct rf_sim *sim)
     }
 }
 
-static void members_that_join_through_one_seed_all_see_each_other(void **state)
+static void members_that_join_through_one_seed_all_see_each_other(void **)
 {
-    (void)state;
     FOR_SEEDS(five_join);
 }
 
@@ -94,9 +93,8 @@ static void sixty_four_join(struct rf_sim *sim)
     assert_true(rf_sim_is_converged(sim));
 }
 
-static void a_cluster_of_64_forms_through_one_seed(void **state)
+static void a_cluster_of_64_forms_through_one_seed(void **)
 {
-    (void)state;
     FOR_SEEDS(sixty_four_join);
 }
 
@@ -117,9 +115,8 @@ static void join_nobody(struct rf_sim *sim)
     assert_int_equal(sim->nodes[0].joins_done, 0);
 }
 
-static void a_join_that_nobody_answers_is_reported(void **state)
+static void a_join_that_nobody_answers_is_reported(void **)
 {
-    (void)state;
     FOR_SEEDS(join_nobody);
 }
 
@@ -132,9 +129,8 @@ static void kill_one(struct rf_sim *sim)
     assert_int_equal(rf_sim_seen_as(sim, 7, RF_SERF_FAILED), 29);
 }
 
-static void a_killed_member_fails_everywhere_within_the_suspicion_bound(void **state)
+static void a_killed_member_fails_everywhere_within_the_suspicion_bound(void **)
 {
-    (void)state;
     FOR_SEEDS(kill_one);
 }
 
@@ -151,9 +147,8 @@ static void lose_packets(struct rf_sim *sim)
     assert_true(rf_sim_is_converged(sim));
 }
 
-static void loss_and_reordering_leave_no_false_deaths(void **state)
+static void loss_and_reordering_leave_no_false_deaths(void **)
 {
-    (void)state;
     FOR_SEEDS(lose_packets);
 }
 
@@ -168,9 +163,8 @@ static void partition(struct rf_sim *sim)
     assert_true(rf_sim_run_until(sim, rf_sim_is_converged, 180 * RF_SIM_S));
 }
 
-static void the_sides_of_a_partition_find_each_other_again(void **state)
+static void the_sides_of_a_partition_find_each_other_again(void **)
 {
-    (void)state;
     FOR_SEEDS(partition);
 }
 
@@ -187,9 +181,8 @@ static void one_way(struct rf_sim *sim)
     assert_true(rf_sim_run_until(sim, rf_sim_is_converged, 180 * RF_SIM_S));
 }
 
-static void a_node_that_cannot_send_fails_alone_and_comes_back(void **state)
+static void a_node_that_cannot_send_fails_alone_and_comes_back(void **)
 {
-    (void)state;
     FOR_SEEDS(one_way);
 }
 
@@ -223,9 +216,8 @@ static void one_refusing_link(struct rf_sim *sim)
     }
 }
 
-static void a_link_that_refuses_between_two_makes_nobody_suspect(void **state)
+static void a_link_that_refuses_between_two_makes_nobody_suspect(void **)
 {
-    (void)state;
     FOR_SEEDS(one_refusing_link);
 }
 
@@ -242,15 +234,13 @@ static void restart_quickly(struct rf_sim *sim)
     }
 }
 
-static void a_process_that_is_back_within_a_second_never_fails(void **state)
+static void a_process_that_is_back_within_a_second_never_fails(void **)
 {
-    (void)state;
     FOR_SEEDS(restart_quickly);
 }
 
-static void a_cut_link_between_two_fails_nobody(void **state)
+static void a_cut_link_between_two_fails_nobody(void **)
 {
-    (void)state;
     FOR_SEEDS(one_link);
 }
 
@@ -273,9 +263,8 @@ static void leave(struct rf_sim *sim)
     assert_int_equal(rf_sim_seen_as(sim, 3, RF_SERF_LEFT), 9);
 }
 
-static void a_graceful_leave_is_seen_as_left_everywhere(void **state)
+static void a_graceful_leave_is_seen_as_left_everywhere(void **)
 {
-    (void)state;
     FOR_SEEDS(leave);
 }
 
@@ -301,9 +290,8 @@ static void deployment(struct rf_sim *sim)
     }
 }
 
-static void no_registry_reports_a_graceful_leave_as_a_failure(void **state)
+static void no_registry_reports_a_graceful_leave_as_a_failure(void **)
 {
-    (void)state;
     FOR_SEEDS(deployment);
 }
 
@@ -332,9 +320,8 @@ static void leave_among_dead(struct rf_sim *sim)
     assert_int_equal(sim->nodes[9].leave_code, 0);
 }
 
-static void a_leave_among_many_dead_is_heard(void **state)
+static void a_leave_among_many_dead_is_heard(void **)
 {
-    (void)state;
     FOR_SEEDS(leave_among_dead);
 }
 
@@ -351,15 +338,13 @@ static void leave_unheard(struct rf_sim *sim)
     assert_int_equal(sim->nodes[9].leave_code, -EHOSTUNREACH);
 }
 
-static void a_leave_that_nobody_hears_says_so(void **state)
+static void a_leave_that_nobody_hears_says_so(void **)
 {
-    (void)state;
     FOR_SEEDS(leave_unheard);
 }
 
-static void a_node_that_is_alone_leaves_in_a_second(void **state)
+static void a_node_that_is_alone_leaves_in_a_second(void **)
 {
-    (void)state;
     FOR_SEEDS(leave_alone);
 }
 
@@ -379,9 +364,8 @@ static void leave_and_return(struct rf_sim *sim)
     assert_int_equal(rf_sim_seen_as(sim, 2, RF_SERF_FAILED), 5);
 }
 
-static void a_member_that_left_may_return(void **state)
+static void a_member_that_left_may_return(void **)
 {
-    (void)state;
     FOR_SEEDS(leave_and_return);
 }
 
@@ -404,9 +388,8 @@ static void restart(struct rf_sim *sim)
     assert_true(rf_sim_is_converged(sim));
 }
 
-static void a_restarted_member_overtakes_its_own_past(void **state)
+static void a_restarted_member_overtakes_its_own_past(void **)
 {
-    (void)state;
     FOR_SEEDS(restart);
 }
 
@@ -429,9 +412,8 @@ static void update(struct rf_sim *sim)
     assert_true(rf_sim_is_converged(sim));
 }
 
-static void changed_tags_reach_everybody(void **state)
+static void changed_tags_reach_everybody(void **)
 {
-    (void)state;
     FOR_SEEDS(update);
 }
 
@@ -486,9 +468,8 @@ static void events_spread(struct rf_sim *sim)
     assert_int_equal(sim->nodes[20].serf->event_slots[9].count, 1);
 }
 
-static void user_events_reach_everybody_once_and_newcomers_too(void **state)
+static void user_events_reach_everybody_once_and_newcomers_too(void **)
 {
-    (void)state;
     FOR_SEEDS(events_spread);
 }
 
@@ -504,9 +485,8 @@ static void same_name(struct rf_sim *sim)
     assert_false(sim->nodes[2].has_lost_name);
 }
 
-static void of_two_nodes_with_one_name_the_newcomer_gives_way(void **state)
+static void of_two_nodes_with_one_name_the_newcomer_gives_way(void **)
 {
-    (void)state;
     FOR_SEEDS(same_name);
 }
 
@@ -536,9 +516,8 @@ static void driven_up(struct rf_sim *sim)
     assert_int_equal(rf_sim_seen_as(sim, 2, RF_SERF_ALIVE), 20);
 }
 
-static void a_member_driven_to_an_out_of_range_incarnation_is_heard_at_once(void **state)
+static void a_member_driven_to_an_out_of_range_incarnation_is_heard_at_once(void **)
 {
-    (void)state;
     FOR_SEEDS(driven_up);
 }
 
@@ -591,9 +570,8 @@ static void killed_and_elsewhere(struct rf_sim *sim)
     assert_false(sim->nodes[19].has_lost_name);
 }
 
-static void a_member_that_is_killed_and_started_elsewhere_keeps_its_name(void **state)
+static void a_member_that_is_killed_and_started_elsewhere_keeps_its_name(void **)
 {
-    (void)state;
     FOR_SEEDS(killed_and_elsewhere);
 }
 
@@ -610,9 +588,8 @@ static void stopped_and_claimed(struct rf_sim *sim)
     assert_false(sim->nodes[2].has_lost_name);
 }
 
-static void a_member_that_is_stopped_keeps_its_name(void **state)
+static void a_member_that_is_stopped_keeps_its_name(void **)
 {
-    (void)state;
     FOR_SEEDS(stopped_and_claimed);
 }
 
@@ -634,9 +611,8 @@ static void silent_and_claimed(struct rf_sim *sim)
     assert_true(rf_sim_run_until(sim, is_node_2_at_19, 30 * RF_SIM_S));
 }
 
-static void a_member_that_is_isolated_keeps_its_name_until_it_is_declared_dead(void **state)
+static void a_member_that_is_isolated_keeps_its_name_until_it_is_declared_dead(void **)
 {
-    (void)state;
     FOR_SEEDS(silent_and_claimed);
 }
 
@@ -660,9 +636,8 @@ static void replaced_while_silent(struct rf_sim *sim)
     assert_false(sim->nodes[19].has_lost_name);
 }
 
-static void a_service_that_waits_has_its_name_when_its_silent_address_is_dead(void **state)
+static void a_service_that_waits_has_its_name_when_its_silent_address_is_dead(void **)
 {
-    (void)state;
     FOR_SEEDS(replaced_while_silent);
 }
 
@@ -696,9 +671,8 @@ static void replaced_before_all_knew(struct rf_sim *sim)
     assert_int_equal(sim->nodes[3].serf->announce_at_ns, UINT64_MAX); /* it has stopped telling */
 }
 
-static void a_service_that_one_member_pings_still_gets_its_name_at_the_registry(void **state)
+static void a_service_that_one_member_pings_still_gets_its_name_at_the_registry(void **)
 {
-    (void)state;
     FOR_SEEDS(replaced_before_all_knew);
 }
 
@@ -753,9 +727,8 @@ static void loner_that_is_older(struct rf_sim *sim)
     assert_false(sim->nodes[1].has_lost_name);
 }
 
-static void a_majority_counts_more_than_age(void **state)
+static void a_majority_counts_more_than_age(void **)
 {
-    (void)state;
     FOR_SEEDS(loner_that_is_older);
 }
 
@@ -764,9 +737,8 @@ static void twins_of_one_age(struct rf_sim *sim)
     assert_int_equal(one_name_twice(sim, 0, false), 1); /* the greater address */
 }
 
-static void of_two_nodes_with_one_name_the_younger_ends(void **state)
+static void of_two_nodes_with_one_name_the_younger_ends(void **)
 {
-    (void)state;
     FOR_SEEDS(newcomer_at_larger_address);
     FOR_SEEDS(newcomer_at_smaller_address);
     FOR_SEEDS(twins_of_one_age);

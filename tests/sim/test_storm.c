@@ -177,35 +177,31 @@ static void for_seeds(const char *name, const struct storm *storm)
     }
 }
 
-static void all_restarted_within_seconds_are_alive_everywhere_again(void **state)
+static void all_restarted_within_seconds_are_alive_everywhere_again(void **)
 {
-    (void)state;
     for_seeds(__func__, &(struct storm){.nodes_count = 32,
                                         .spread_ns = 5 * RF_SIM_S,
                                         .downtime_ns = 3 * RF_SIM_S,
                                         .loss_percent = 5});
 }
 
-static void all_restarted_after_being_declared_dead_are_alive_everywhere_again(void **state)
+static void all_restarted_after_being_declared_dead_are_alive_everywhere_again(void **)
 {
-    (void)state;
     for_seeds(__func__, &(struct storm){.nodes_count = 32,
                                         .spread_ns = 20 * RF_SIM_S,
                                         .downtime_ns = 60 * RF_SIM_S});
 }
 
-static void a_cluster_that_was_down_entirely_comes_back(void **state)
+static void a_cluster_that_was_down_entirely_comes_back(void **)
 {
-    (void)state;
     for_seeds(__func__, &(struct storm){.nodes_count = 32,
                                         .spread_ns = 1 * RF_SIM_S,
                                         .downtime_ns = 10 * RF_SIM_S,
                                         .is_total = true});
 }
 
-static void leaving_and_returning_in_numbers_leaves_nobody_behind(void **state)
+static void leaving_and_returning_in_numbers_leaves_nobody_behind(void **)
 {
-    (void)state;
     for_seeds(__func__, &(struct storm){.nodes_count = 32,
                                         .spread_ns = 10 * RF_SIM_S,
                                         .downtime_ns = 10 * RF_SIM_S,
@@ -213,9 +209,8 @@ static void leaving_and_returning_in_numbers_leaves_nobody_behind(void **state)
                                         .leave_percent = 50});
 }
 
-static void a_storm_over_a_large_cluster_heals_too(void **state)
+static void a_storm_over_a_large_cluster_heals_too(void **)
 {
-    (void)state;
     for_seeds(__func__, &(struct storm){.nodes_count = 96,
                                         .spread_ns = 30 * RF_SIM_S,
                                         .downtime_ns = 5 * RF_SIM_S});
@@ -227,9 +222,8 @@ static uint64_t deaths_by_the_paused;
 
 /* Of a node that runs: who was paused is right to be declared dead. */
 static void count_deaths(struct rf_sim *sim, size_t observer, const struct rf_output *output,
-                         void *context)
+                         void *)
 {
-    (void)context;
     size_t subject = rf_sim_index(sim, output->name, output->name_size);
     deaths_by_the_paused +=
         output->change == RF_MEMBER_CHANGE_FAILED && observer == 0 && subject != observer;
@@ -271,9 +265,8 @@ static void pause_one(uint64_t seed, size_t nodes_count, uint64_t duration_ns)
     rf_sim_fini(&sim);
 }
 
-static void who_wakes_after_a_pause_declares_nobody_dead(void **state)
+static void who_wakes_after_a_pause_declares_nobody_dead(void **)
 {
-    (void)state;
     static const uint64_t durations_s[] = {1, 2, 5, 20, 60, 300};
     for (size_t i = 0; i < sizeof(durations_s) / sizeof(durations_s[0]); i++) {
         for (uint64_t seed = 1; seed <= 3; seed++) {

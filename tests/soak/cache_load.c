@@ -61,7 +61,7 @@ static void *run_store(void *argument)
         } else if (read(event.data.fd, request, sizeof(request) - 1) > 0 &&
                    sscanf(request, "GET %11s", key) == 1) { /* one write, one at a time */
             store_requests++;
-            (void)dprintf(event.data.fd, "$%zu\r\nof %s\r\n", strlen(key) + 3, key);
+            dprintf(event.data.fd, "$%zu\r\nof %s\r\n", strlen(key) + 3, key);
         } else {
             (void)close(event.data.fd);
         }

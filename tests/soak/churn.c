@@ -85,9 +85,9 @@ static struct churn churn;
 {
     va_list args;
     va_start(args, format);
-    (void)fprintf(stderr, "churn: seed %llu: ", (unsigned long long)churn.seed);
-    (void)vfprintf(stderr, format, args);
-    (void)fputc('\n', stderr);
+    fprintf(stderr, "churn: seed %llu: ", (unsigned long long)churn.seed);
+    vfprintf(stderr, format, args);
+    fputc('\n', stderr);
     va_end(args);
     _exit(1); /* other threads are running: nothing is torn down under them */
 }
@@ -293,15 +293,14 @@ static void change_one(struct rf_member_table *table, struct rf_random *random, 
     struct rf_error err = {};
     const uint64_t group_index = rf_random_below(random, GROUPS_COUNT);
     const uint64_t id_index = rf_random_below(random, IDS_COUNT);
-    (void)snprintf(id, sizeof(id), "%s-%llu", group_names[group_index],
-                   (unsigned long long)id_index);
+    snprintf(id, sizeof(id), "%s-%llu", group_names[group_index], (unsigned long long)id_index);
     if (rf_random_below(random, 2) == 0 &&
         rf_member_table_remove(table, group_names[group_index], id) == 1) {
         return;
     }
     const uint64_t state = rf_random_below(random, 16); /* mostly alive */
     const uint32_t replicas = (uint32_t)rf_random_below(random, REPLICAS_MAX) + 1;
-    (void)snprintf(addr, sizeof(addr), "%s.%u:%llu", id, replicas, (unsigned long long)change);
+    snprintf(addr, sizeof(addr), "%s.%u:%llu", id, replicas, (unsigned long long)change);
     const struct rf_member member = {
         .id = id,
         .group = group_names[group_index],
@@ -450,12 +449,11 @@ static void report(void)
                  (unsigned long long)reader->versions_count);
         }
     }
-    (void)printf("lookups %llu in %llu sections, publishes %llu (%llu ticks late), jobs %llu, "
-                 "retired and not freed at most %zu, memory at most %ld KiB\n",
-                 (unsigned long long)lookups_count, (unsigned long long)sections_count,
-                 (unsigned long long)churn.publishes_count, (unsigned long long)churn.late_count,
-                 (unsigned long long)churn.jobs_count, churn.publisher.retired_peak,
-                 usage.ru_maxrss);
+    printf("lookups %llu in %llu sections, publishes %llu (%llu ticks late), jobs %llu, "
+           "retired and not freed at most %zu, memory at most %ld KiB\n",
+           (unsigned long long)lookups_count, (unsigned long long)sections_count,
+           (unsigned long long)churn.publishes_count, (unsigned long long)churn.late_count,
+           (unsigned long long)churn.jobs_count, churn.publisher.retired_peak, usage.ru_maxrss);
     /* A preempted reader holds back what is retired meanwhile; one for ever is a leak. */
     if (churn.publisher.retired_peak > 1000 + churn.publishes_count / 4) {
         fail("%zu of %llu catalogs waited for readers at once", churn.publisher.retired_peak,
@@ -468,8 +466,8 @@ static uint64_t number_of(const char *option, const char *text, uint64_t max)
     char *end = nullptr;
     const unsigned long long number = strtoull(text, &end, 10);
     if (*text < '0' || *text > '9' || *end != '\0' || number > max) {
-        (void)fprintf(stderr, "churn: --%s '%s': allowed are numbers up to %llu\n", option, text,
-                      (unsigned long long)max);
+        fprintf(stderr, "churn: --%s '%s': allowed are numbers up to %llu\n", option, text,
+                (unsigned long long)max);
         exit(2);
     }
     return number;
@@ -505,7 +503,7 @@ static void parse_options(int argc, char **argv)
             break;
         case 'p':
             if (rf_placement_parse(optarg, &churn.placement, &err) != 0) {
-                (void)fprintf(stderr, "churn: %s\n", err.text);
+                fprintf(stderr, "churn: %s\n", err.text);
                 exit(2);
             }
             break;
@@ -522,10 +520,9 @@ static void parse_options(int argc, char **argv)
 }
 
 /* An assertion failed, or a reader followed a pointer that was overwritten. */
-static void noticed(int signal_number)
+static void noticed(int)
 {
     static const char text[] = "churn: noticed by a signal\n";
-    (void)signal_number;
     const ssize_t written = write(STDERR_FILENO, text, sizeof(text) - 1);
     _exit(written > 0 ? 1 : 2);
 }
@@ -533,7 +530,7 @@ static void noticed(int signal_number)
 int main(int argc, char **argv)
 {
     parse_options(argc, argv);
-    (void)printf("seed %llu\n", (unsigned long long)churn.seed);
+    printf("seed %llu\n", (unsigned long long)churn.seed);
     (void)fflush(stdout);
     if (churn.is_fault) { /* ctest takes a signal for a failure even where one is expected */
         (void)signal(SIGABRT, noticed);

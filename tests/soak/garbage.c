@@ -245,8 +245,8 @@ int main(int argc, char **argv)
     is_keyed = argc > 3;
     if (seconds < 1 || seconds > 86400 || packets_per_second < 1000 ||
         packets_per_second > 10000000) {
-        (void)fprintf(stderr, "usage: garbage [SECONDS [PACKETS_PER_SECOND [KEYED]]], 1..86400 and "
-                              "1000..10000000\n");
+        fprintf(stderr, "usage: garbage [SECONDS [PACKETS_PER_SECOND [KEYED]]], 1..86400 and "
+                        "1000..10000000\n");
         return 2;
     }
     return cmocka_run_group_tests(tests, nullptr, nullptr);

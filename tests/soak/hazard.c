@@ -57,8 +57,8 @@ static void check(const struct value *value)
     for (size_t i = 0; i < WORDS; i++) {
         const uint64_t word = value->words[i];
         if (word != number || (word & 1) == 0) {
-            (void)fprintf(stderr, "hazard: word %zu is %llu, word 0 was %llu\n", i,
-                          (unsigned long long)word, (unsigned long long)number);
+            fprintf(stderr, "hazard: word %zu is %llu, word 0 was %llu\n", i,
+                    (unsigned long long)word, (unsigned long long)number);
             _exit(1); /* other threads are running: nothing is torn down under them */
         }
     }
@@ -70,14 +70,13 @@ static void sleep_a_moment(void)
     (void)nanosleep(&moment, nullptr); /* early is harmless */
 }
 
-static void *run_reader(void *unused)
+static void *run_reader(void *)
 {
-    (void)unused;
     uint64_t count = 0;
     while (!atomic_load_explicit(&is_over, memory_order_relaxed)) {
         struct rf_hazard_record *line = rf_hazard_record_acquire(&hazard);
         if (line == nullptr) {
-            (void)fprintf(stderr, "hazard: no memory for a reader\n");
+            fprintf(stderr, "hazard: no memory for a reader\n");
             _exit(1);
         }
         for (int i = 0; i < SECTIONS_OF_LINE; i++, count++) {
@@ -109,8 +108,8 @@ static struct value *take_free(uint64_t number)
             return value;
         }
     }
-    (void)fprintf(stderr, "hazard: %zu values wait for readers, more than there are readers\n",
-                  hazard.retired_count);
+    fprintf(stderr, "hazard: %zu values wait for readers, more than there are readers\n",
+            hazard.retired_count);
     _exit(1);
 }
 
@@ -158,7 +157,7 @@ int main(int argc, char **argv)
         }
     }
     if (readers_count < 1 || readers_count > READERS_MAX) {
-        (void)fprintf(stderr, "hazard: --readers: allowed are 1..%d\n", READERS_MAX);
+        fprintf(stderr, "hazard: --readers: allowed are 1..%d\n", READERS_MAX);
         return 2;
     }
     for (size_t i = 0; i < VALUES; i++) {
@@ -170,7 +169,7 @@ int main(int argc, char **argv)
     }
     for (unsigned i = 0; i < readers_count; i++) {
         if (pthread_create(&threads[i], nullptr, run_reader, nullptr) != 0) {
-            (void)fprintf(stderr, "hazard: cannot start reader %u of %u\n", i + 1, readers_count);
+            fprintf(stderr, "hazard: cannot start reader %u of %u\n", i + 1, readers_count);
             _exit(1);
         }
     }
@@ -180,8 +179,8 @@ int main(int argc, char **argv)
         (void)pthread_join(threads[i], nullptr); /* they only end by returning */
     }
     rf_hazard_fini(&hazard);
-    (void)printf("%llu publications, %llu sections, readers fence: %s\n",
-                 (unsigned long long)published_count,
-                 (unsigned long long)atomic_load(&sections_count), hazard.is_fenced ? "yes" : "no");
+    printf("%llu publications, %llu sections, readers fence: %s\n",
+           (unsigned long long)published_count, (unsigned long long)atomic_load(&sections_count),
+           hazard.is_fenced ? "yes" : "no");
     return 0;
 }

@@ -325,7 +325,7 @@ static void stream_ask(struct stream *stream)
     lookup->begun_ns = now_ns();
     if (regfast_submit_match(stream->client, GROUP, &lookup->key, sizeof(lookup->key),
                              &lookup->owner, lookup, error, sizeof(error)) < 0) {
-        (void)fprintf(stderr, "lookups: %s\n", error);
+        fprintf(stderr, "lookups: %s\n", error);
         abort(); /* it is bounded here */
     }
     stream->under_way++;
@@ -342,9 +342,9 @@ static void stream_take(struct stream *stream)
             stream->answered++;
             rf_histogram_record(stream->times, now_ns() - lookup->begun_ns);
         } else if (stream->lost++ < ERRORS_SHOWN) {
-            (void)fprintf(stderr, "lookups: lost after %llu ms: %d, '%s'\n",
-                          (unsigned long long)((now_ns() - lookup->begun_ns) / 1000000),
-                          completion.code, completion.error);
+            fprintf(stderr, "lookups: lost after %llu ms: %d, '%s'\n",
+                    (unsigned long long)((now_ns() - lookup->begun_ns) / 1000000), completion.code,
+                    completion.error);
         }
         lookup->next = stream->free;
         stream->free = lookup;
@@ -469,9 +469,8 @@ int main(int argc, char **argv)
     registry_program = argc > 3 ? argv[3] : nullptr;
     rate = argc > 4 ? (unsigned)strtoul(argv[4], nullptr, 10) : rate;
     if (seconds < 1 || seconds > 86400 || rate < 1 || rate > 100000 || argc > 5) {
-        (void)fprintf(stderr,
-                      "usage: lookups local|rolling|killed SECONDS REGISTRY [RATE], 1..86400, "
-                      "1..100000 a second\n");
+        fprintf(stderr, "usage: lookups local|rolling|killed SECONDS REGISTRY [RATE], 1..86400, "
+                        "1..100000 a second\n");
         return 2;
     }
     if (strcmp(argv[1], "local") == 0) {

@@ -67,7 +67,7 @@ int registry_of(const char *server)
             return i;
         }
     }
-    (void)fprintf(stderr, "lookups: no registry has the address '%s'\n", server);
+    fprintf(stderr, "lookups: no registry has the address '%s'\n", server);
     abort(); /* this may be a thread that cannot fail the test */
 }
 
@@ -153,8 +153,8 @@ int member_of(const char *id)
 
 void member_text(int member, char ret_id[32], char ret_addr[32])
 {
-    (void)snprintf(ret_id, 32, "m-%02d", member);
-    (void)snprintf(ret_addr, 32, "10.9.0.%d:80", member + 1);
+    snprintf(ret_id, 32, "m-%02d", member);
+    snprintf(ret_addr, 32, "10.9.0.%d:80", member + 1);
 }
 
 static void member_begin(int index)
@@ -175,7 +175,7 @@ static void member_begin(int index)
         .weight = REPLICAS,
     };
     if (regfast_register(&options, &members[index].registration, error, sizeof(error)) < 0) {
-        (void)fprintf(stderr, "lookups: member '%s': %s\n", id, error);
+        fprintf(stderr, "lookups: member '%s': %s\n", id, error);
         abort(); /* a churner cannot fail the test */
     }
 }
@@ -259,11 +259,9 @@ void cluster_start(const char *registry_program)
     size_t seeds_size = 0;
     for (int i = 0; i < REGISTRIES; i++) {
         struct registry *registry = &registries[i];
-        (void)snprintf(registry->name, sizeof(registry->name), "registry-%d", i);
-        (void)snprintf(registry->bind, sizeof(registry->bind), "%s:%u", fixture_host(),
-                       fixture_port());
-        (void)snprintf(registry->addr, sizeof(registry->addr), "%s:%u", fixture_host(),
-                       fixture_port());
+        snprintf(registry->name, sizeof(registry->name), "registry-%d", i);
+        snprintf(registry->bind, sizeof(registry->bind), "%s:%u", fixture_host(), fixture_port());
+        snprintf(registry->addr, sizeof(registry->addr), "%s:%u", fixture_host(), fixture_port());
         servers_size += (size_t)snprintf(servers + servers_size, sizeof(servers) - servers_size,
                                          "%s%s", i > 0 ? "," : "", registry->addr);
         seeds_size += (size_t)snprintf(seeds + seeds_size, sizeof(seeds) - seeds_size, "%s%s",
@@ -277,8 +275,7 @@ void cluster_start(const char *registry_program)
             regfast_open(registries[i].addr, &options, &registries[i].client, nullptr, 0), 0);
     }
     for (int i = 0; i < MEMBERS; i++) {
-        (void)snprintf(members[i].bind, sizeof(members[i].bind), "%s:%u", fixture_host(),
-                       fixture_port());
+        snprintf(members[i].bind, sizeof(members[i].bind), "%s:%u", fixture_host(), fixture_port());
         member_begin(i);
     }
     for (int i = 0; i < REGISTRIES; i++) {

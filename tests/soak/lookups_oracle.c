@@ -73,10 +73,10 @@ static void keep(int index, int run, const struct regfast_member_list *list)
             known.replicas[member] = list->members[i]->weight;
         }
     }
-    (void)pthread_mutex_lock(&registry->mutex);
+    pthread_mutex_lock(&registry->mutex);
     registry->known[count % KNOWN_MAX] = known;
     registry->known_count++;
-    (void)pthread_mutex_unlock(&registry->mutex);
+    pthread_mutex_unlock(&registry->mutex);
 }
 
 static void *read_members(void *argument)
@@ -113,7 +113,7 @@ static bool find_known(int registry, const struct answers *answers, uint64_t *po
     const int run_first = registry_run_at(registry, answers->said_after_ms);
     const int run_last = registry_run_at(registry, answers->said_before_ms);
     bool is_found = false;
-    (void)pthread_mutex_lock(&oracle->mutex);
+    pthread_mutex_lock(&oracle->mutex);
     const uint64_t oldest = oracle->known_count > KNOWN_MAX ? oracle->known_count - KNOWN_MAX : 0;
     *position = *position > oracle->known_count ? oracle->known_count : *position;
     while (!is_found && *position > oldest) {
@@ -126,7 +126,7 @@ static bool find_known(int registry, const struct answers *answers, uint64_t *po
             *ret_known = *known;
         }
     }
-    (void)pthread_mutex_unlock(&oracle->mutex);
+    pthread_mutex_unlock(&oracle->mutex);
     return is_found;
 }
 
@@ -197,24 +197,24 @@ static void check(const struct answers *answers)
     if (!is_known) {
         counts.unknown += ANSWERS_MAX;
     } else if (counts.wrong++ < WRONG_SHOWN) {
-        (void)fprintf(stderr,
-                      "lookups: registry %d, run %d, version %llu: key %llu: m-%02d, but it "
-                      "answered m-%02d\n",
-                      answers->registry, known.run, (unsigned long long)answers->version,
-                      (unsigned long long)key, answers->owners[wrong], right);
+        fprintf(stderr,
+                "lookups: registry %d, run %d, version %llu: key %llu: m-%02d, but it "
+                "answered m-%02d\n",
+                answers->registry, known.run, (unsigned long long)answers->version,
+                (unsigned long long)key, answers->owners[wrong], right);
     }
 }
 
 static bool take_waiting(uint64_t *ret_put_ms, struct answers *ret_answers)
 {
-    (void)pthread_mutex_lock(&waiting.mutex);
+    pthread_mutex_lock(&waiting.mutex);
     const bool is_there = waiting.taken_count < waiting.put_count;
     if (is_there) {
         *ret_put_ms = waiting.put_ms[waiting.taken_count % WAITING_MAX];
         *ret_answers = waiting.answers[waiting.taken_count % WAITING_MAX];
         waiting.taken_count++;
     }
-    (void)pthread_mutex_unlock(&waiting.mutex);
+    pthread_mutex_unlock(&waiting.mutex);
     return is_there;
 }
 
@@ -242,14 +242,14 @@ static void *check_waiting(void *argument)
 void oracle_check(const struct answers *answers)
 {
     for (bool is_put = false; !is_put;) {
-        (void)pthread_mutex_lock(&waiting.mutex);
+        pthread_mutex_lock(&waiting.mutex);
         is_put = waiting.put_count - waiting.taken_count < WAITING_MAX;
         if (is_put) {
             waiting.put_ms[waiting.put_count % WAITING_MAX] = now_ms();
             waiting.answers[waiting.put_count % WAITING_MAX] = *answers;
             waiting.put_count++;
         }
-        (void)pthread_mutex_unlock(&waiting.mutex);
+        pthread_mutex_unlock(&waiting.mutex);
         if (!is_put) {
             sleep_ms(READ_PAUSE_MS);
         }

@@ -57,16 +57,16 @@ static bool consume(void)
         const struct item *item = rf_queue_pop(relay.queue);
         if (item == nullptr) {
             if (is_over) {
-                (void)fprintf(stderr, "queue_relay: item %llu of %llu never came\n",
-                              (unsigned long long)expected, (unsigned long long)relay.count);
+                fprintf(stderr, "queue_relay: item %llu of %llu never came\n",
+                        (unsigned long long)expected, (unsigned long long)relay.count);
                 return false;
             }
             (void)sched_yield(); /* cannot fail */
             continue;
         }
         if (item->number != expected || item->square != expected * expected) {
-            (void)fprintf(stderr, "queue_relay: item %llu came in place of %llu\n",
-                          (unsigned long long)item->number, (unsigned long long)expected);
+            fprintf(stderr, "queue_relay: item %llu came in place of %llu\n",
+                    (unsigned long long)item->number, (unsigned long long)expected);
             return false;
         }
         expected++;
@@ -81,15 +81,15 @@ int main(int argc, char **argv)
     relay.count = argc > 1 ? strtoull(argv[1], nullptr, 10) : 500000;
     if (rf_queue_new(CAPACITY, &relay.queue, &err) != 0 ||
         pthread_create(&producer, nullptr, produce, nullptr) != 0) {
-        (void)fprintf(stderr, "queue_relay: cannot start: %s\n", err.text);
+        fprintf(stderr, "queue_relay: cannot start: %s\n", err.text);
         return 1;
     }
     if (!consume()) {
         return 1; /* the producer may wait for ever: the process ends under it */
     }
     (void)pthread_join(producer, nullptr); /* it only ends by returning */
-    (void)printf("%llu items, %llu refused pushes\n", (unsigned long long)relay.count,
-                 (unsigned long long)relay.refusals_count);
+    printf("%llu items, %llu refused pushes\n", (unsigned long long)relay.count,
+           (unsigned long long)relay.refusals_count);
     rf_queue_free(relay.queue);
     return 0;
 }

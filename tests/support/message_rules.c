@@ -338,11 +338,11 @@ static void abort_if_broken(const char *reason, const uint8_t *bytes, size_t siz
     if (reason == nullptr) {
         return;
     }
-    (void)fprintf(stderr, "a message breaks the rule \"%s\":", reason);
+    fprintf(stderr, "a message breaks the rule \"%s\":", reason);
     for (size_t i = 0; i < size; i++) {
-        (void)fprintf(stderr, " %02x", bytes[i]);
+        fprintf(stderr, " %02x", bytes[i]);
     }
-    (void)fprintf(stderr, "\n");
+    fprintf(stderr, "\n");
     abort();
 }
 

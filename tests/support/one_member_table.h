@@ -8,15 +8,13 @@
 
 static struct rf_member_table *table;
 
-static inline int member_table_set_up(void **state)
+static inline int member_table_set_up(void **)
 {
-    (void)state;
     return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr);
 }
 
-static inline int member_table_tear_down(void **state)
+static inline int member_table_tear_down(void **)
 {
-    (void)state;
     rf_member_table_free(table);
     table = nullptr;
     return 0;

@@ -32,7 +32,7 @@ static inline void own_network_enter(char **argv)
 static inline void network(const char *commands)
 {
     char line[1024];
-    (void)snprintf(line, sizeof(line), "%s true", commands);
+    snprintf(line, sizeof(line), "%s true", commands);
     if (getenv(IN_NAMESPACE) == nullptr || system(line) != 0) {
         print_message("skipped: no network namespace, or no such devices in it\n");
         skip();
@@ -40,9 +40,8 @@ static inline void network(const char *commands)
 }
 
 /* Takes all devices but loopback away. */
-static inline int own_network_clear(void **state)
+static inline int own_network_clear(void **)
 {
-    (void)state;
     return getenv(IN_NAMESPACE) == nullptr ? 0
                                            : system("for d in docker0 eth0; do ip link del $d "
                                                     "2>/dev/null; done; ip link set lo up");

@@ -78,7 +78,7 @@ static inline int served_start(struct served *served, const char *addr, enum rf_
     struct rf_catalog *catalog;
     char own[sizeof(served->addr)];
     unsigned pid = (unsigned)getpid();
-    (void)snprintf(own, sizeof(own), "127.2.%u.%u:0", pid >> 8 & 255, pid & 255);
+    snprintf(own, sizeof(own), "127.2.%u.%u:0", pid >> 8 & 255, pid & 255);
     addr = addr == nullptr ? own : addr;
     served_check(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &served->table, err), err);
     served_check(rf_member_table_commit(served->table, &catalog, err), err);
@@ -98,9 +98,8 @@ static inline int served_start(struct served *served, const char *addr, enum rf_
         return code;
     }
     char host[sizeof(served->addr)]; /* `addr` may be served->addr itself */
-    (void)snprintf(host, sizeof(host), "%.*s", (int)strcspn(addr, ":"), addr);
-    (void)snprintf(served->addr, sizeof(served->addr), "%s:%u", host,
-                   rf_server_port(served->server));
+    snprintf(host, sizeof(host), "%.*s", (int)strcspn(addr, ":"), addr);
+    snprintf(served->addr, sizeof(served->addr), "%s:%u", host, rf_server_port(served->server));
     return 0;
 }
 

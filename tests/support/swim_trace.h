@@ -37,9 +37,8 @@ static inline struct rf_address address_of(const char *name)
     return (struct rf_address){.ip = {10, 0, 0, (uint8_t)name[0]}, .ip_size = 4, .port = 7946};
 }
 
-static inline int setup(void **state)
+static inline int setup(void **)
 {
-    (void)state;
     struct rf_swim_config config;
     rf_swim_config_init(&config, RF_GOSSIP_LAN);
     config.name = "me";
@@ -51,9 +50,8 @@ static inline int setup(void **state)
     return 0;
 }
 
-static inline int teardown(void **state)
+static inline int teardown(void **)
 {
-    (void)state;
     rf_swim_free(swim);
     rf_records_fini(&out);
     return 0;
@@ -62,7 +60,7 @@ static inline int teardown(void **state)
 static inline void write_trace(const char *what, char separator, const char *whom)
 {
     size_t length = strlen(trace);
-    (void)snprintf(trace + length, sizeof(trace) - length, "%s%c%s ", what, separator, whom);
+    snprintf(trace + length, sizeof(trace) - length, "%s%c%s ", what, separator, whom);
 }
 
 static inline void trace_packet(const struct rf_output *output)
@@ -92,7 +90,7 @@ static inline const char *outputs(void)
         if (event.type != RF_SWIM_EVENT_NOTICE) {
             write_trace(event_names[event.type], ':', name);
         } else if (event.notice == RF_NOTICE_DEAD) {
-            (void)snprintf(declared_dead, sizeof(declared_dead), "%s by %s", name, event.text);
+            snprintf(declared_dead, sizeof(declared_dead), "%s by %s", name, event.text);
         }
     }
     struct rf_output output;

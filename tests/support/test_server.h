@@ -281,9 +281,8 @@ static inline bool test_info_reaches(const struct test_server *server, const cha
 /* The server of a program's tests. */
 static struct test_server server;
 
-static inline int test_server_prepare(void **state)
+static inline int test_server_prepare(void **)
 {
-    (void)state;
     memset(&server, 0, sizeof(server));
     return 0;
 }
@@ -295,9 +294,8 @@ static inline int test_server_set_up(void **state)
     return 0;
 }
 
-static inline int test_server_tear_down(void **state)
+static inline int test_server_tear_down(void **)
 {
-    (void)state;
     test_server_end(&server);
     return 0;
 }

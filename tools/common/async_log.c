@@ -56,7 +56,7 @@ static bool is_journal(int fd)
     if (stream == nullptr || fstat(fd, &status) < 0) {
         return false;
     }
-    (void)snprintf(own, sizeof(own), "%ju:%ju", (uintmax_t)status.st_dev, (uintmax_t)status.st_ino);
+    snprintf(own, sizeof(own), "%ju:%ju", (uintmax_t)status.st_dev, (uintmax_t)status.st_ino);
     return strcmp(own, stream) == 0;
 }
 
@@ -104,10 +104,9 @@ static bool report_dropped(struct rf_async_log *log, uint64_t count)
 {
     char line[200];
     char text[LOG_LINE_SIZE];
-    (void)snprintf(
-        line, sizeof(line),
-        "log_lines_dropped count=%llu text=\"the log reader was too slow, or writing failed\"",
-        (unsigned long long)count);
+    snprintf(line, sizeof(line),
+             "log_lines_dropped count=%llu text=\"the log reader was too slow, or writing failed\"",
+             (unsigned long long)count);
     size_t size = format(log, RF_LOG_WARN, line, text);
     text[size] = '\n';
     return write_fully(log, text, size + 1);

@@ -20,7 +20,7 @@ void rf_install_path(const char *relative, char *ret_path, size_t size)
     char directory[PATH_MAX];
     ssize_t length = readlink("/proc/self/exe", directory, sizeof(directory) - 1);
     if (length < 0) {
-        (void)snprintf(ret_path, size, "%s", relative);
+        snprintf(ret_path, size, "%s", relative);
         return;
     }
     directory[length] = '\0';
@@ -29,5 +29,5 @@ void rf_install_path(const char *relative, char *ret_path, size_t size)
     for (; strncmp(relative, "../", 3) == 0; relative += 3) {
         cut_last(directory);
     }
-    (void)snprintf(ret_path, size, "%s/%s", directory, relative);
+    snprintf(ret_path, size, "%s/%s", directory, relative);
 }

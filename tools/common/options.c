@@ -73,7 +73,7 @@ static bool is_mistyped_ipv4(const char *text)
     const size_t size = strcspn(text, ":");
     char host[HOST_PORT_SIZE_MAX];
     struct in_addr ip;
-    (void)snprintf(host, sizeof(host), "%.*s", (int)size, text);
+    snprintf(host, sizeof(host), "%.*s", (int)size, text);
     return strchr(host, '.') != nullptr && strspn(text, "0123456789.") == size &&
            inet_aton(host, &ip) == 0;
 }
@@ -280,8 +280,8 @@ const char *rf_option_display_name(const struct rf_option *option,
                                    char ret_name[RF_OPTION_NAME_SIZE])
 {
     const bool is_nested = option->parent != nullptr;
-    (void)snprintf(ret_name, RF_OPTION_NAME_SIZE, "-%s%s%s", is_nested ? option->parent : "",
-                   is_nested ? " " : "", option->name);
+    snprintf(ret_name, RF_OPTION_NAME_SIZE, "-%s%s%s", is_nested ? option->parent : "",
+             is_nested ? " " : "", option->name);
     return ret_name;
 }
 
@@ -375,7 +375,7 @@ const struct rf_option *rf_options_suggest(const struct rf_options *options, con
         {"node", "-id"},
     };
     char wanted[RF_OPTION_NAME_SIZE];
-    (void)snprintf(wanted, sizeof(wanted), "%.*s", (int)strcspn(name, "="), name);
+    snprintf(wanted, sizeof(wanted), "%.*s", (int)strcspn(name, "="), name);
     for (size_t i = 0; i < sizeof(synonyms) / sizeof(synonyms[0]); i++) {
         if (strcmp(wanted, synonyms[i].theirs) == 0) {
             return rf_options_find(options, synonyms[i].ours, &(const char *){nullptr});
@@ -588,27 +588,27 @@ const struct rf_option *rf_options_out_of_scope(const struct rf_options *options
 
 void rf_options_print_text(const char *text, int indent, FILE *stream)
 {
-    (void)fprintf(stream, "%*s", indent, ""); /* the caller checks ferror */
+    fprintf(stream, "%*s", indent, ""); /* the caller checks ferror */
     rf_table_print_prose(text, PRINT_WIDTH - (size_t)indent, (size_t)indent, stream);
-    (void)fputc('\n', stream);
+    fputc('\n', stream);
 }
 
 static void print_option(const struct rf_option *option, FILE *stream)
 {
     char text[1024];
     if (option->parent != nullptr) {
-        (void)fprintf(stream, "  %s=%s\n", option->name, option->value_name);
+        fprintf(stream, "  %s=%s\n", option->name, option->value_name);
     } else {
         const bool has_short = option->short_name != nullptr;
         const bool has_value = option->value_name != nullptr;
-        (void)fprintf(stream, "  -%s%s%s%s%s\n", option->name, has_short ? ", -" : "",
-                      has_short ? option->short_name : "", has_value ? " " : "",
-                      has_value ? option->value_name : "");
+        fprintf(stream, "  -%s%s%s%s%s\n", option->name, has_short ? ", -" : "",
+                has_short ? option->short_name : "", has_value ? " " : "",
+                has_value ? option->value_name : "");
     }
     if (option->default_value != nullptr) {
-        (void)snprintf(text, sizeof(text), "%s Default: %s.", option->help, option->default_value);
+        snprintf(text, sizeof(text), "%s Default: %s.", option->help, option->default_value);
     } else {
-        (void)snprintf(text, sizeof(text), "%s", option->help);
+        snprintf(text, sizeof(text), "%s", option->help);
     }
     rf_options_print_text(text, PRINT_INDENT, stream);
 }

@@ -134,7 +134,7 @@ static const char *colour_of(enum rf_column_kind kind, const char *cell)
 static void print_spaces(size_t count, FILE *stream)
 {
     while (count-- > 0) {
-        (void)fputc(' ', stream); /* the caller checks ferror */
+        fputc(' ', stream); /* the caller checks ferror */
     }
 }
 
@@ -146,12 +146,12 @@ static void print_cut(const char *text, size_t width, bool keeps_end, FILE *stre
 {
     size_t all = width_of(text);
     if (all <= width) {
-        (void)fputs(text, stream);
+        fputs(text, stream);
         return;
     }
     size_t tail = keeps_end ? (width - 1) / 2 : 0;
-    (void)fprintf(stream, "%.*s%s%s", (int)rf_terminal_bytes(text, width - 1 - tail), text,
-                  ellipsis, text + rf_terminal_bytes(text, all - tail));
+    fprintf(stream, "%.*s%s%s", (int)rf_terminal_bytes(text, width - 1 - tail), text, ellipsis,
+            text + rf_terminal_bytes(text, all - tail));
 }
 
 /* What a column shows of a cell, before it is cut. */
@@ -167,11 +167,11 @@ void rf_table_print_prose(const char *text, size_t width, size_t indent, FILE *s
     while (*text != '\0') {
         size_t size = strcspn(text, " ");
         if (column != 0 && column + 1 + size > width) {
-            (void)fputc('\n', stream);
+            fputc('\n', stream);
             print_spaces(indent, stream);
             column = 0;
         }
-        (void)fprintf(stream, "%s%.*s", column != 0 ? " " : "", (int)size, text);
+        fprintf(stream, "%s%.*s", column != 0 ? " " : "", (int)size, text);
         column += size + (column != 0 ? 1 : 0);
         text += size;
         text += strspn(text, " ");
@@ -183,13 +183,13 @@ static void print_cell(const struct rf_table *table, size_t column, const char *
 {
     enum rf_column_kind kind = table->columns[column].kind;
     const char *colour = has_colours ? colour_of(kind, cell) : nullptr;
-    (void)fputs(colour != nullptr ? colour : "", stream);
+    fputs(colour != nullptr ? colour : "", stream);
     if (kind == RF_PROSE) {
         rf_table_print_prose(cell, table->widths[column], indent, stream);
     } else {
         print_cut(cell, table->widths[column], kind != RF_MESSAGE, stream);
     }
-    (void)fputs(colour != nullptr ? "\x1b[0m" : "", stream);
+    fputs(colour != nullptr ? "\x1b[0m" : "", stream);
 }
 
 static bool is_right(enum rf_column_kind kind)
@@ -216,7 +216,7 @@ static void print_row(const struct rf_table *table, size_t begin, size_t end, ch
         owed += is_right(table->columns[i].kind) ? (size_t)GAP : gap + GAP;
         indent += table->widths[i] + GAP;
     }
-    (void)fputc('\n', stream);
+    fputc('\n', stream);
 }
 
 static void print_header(const struct rf_table *table, size_t begin, size_t end, bool has_colours,
@@ -226,9 +226,9 @@ static void print_header(const struct rf_table *table, size_t begin, size_t end,
     for (size_t i = 0; i < table->columns_count; i++) {
         titles[i] = (char *)table->columns[i].title; /* not modified */
     }
-    (void)fputs(has_colours ? "\x1b[1m" : "", stream);
+    fputs(has_colours ? "\x1b[1m" : "", stream);
     print_row(table, begin, end, titles, false, stream);
-    (void)fputs(has_colours ? "\x1b[0m" : "", stream);
+    fputs(has_colours ? "\x1b[0m" : "", stream);
 }
 
 /* The end of the range of columns from `begin` that fits beside the first column. */
@@ -258,7 +258,7 @@ static void print_aligned(struct rf_table *table, const struct rf_terminal *term
         size_t end = find_end(table, begin, available);
         bool is_one_block = begin == 1 && end == table->columns_count;
         if (begin > 1) {
-            (void)fputc('\n', stream);
+            fputc('\n', stream);
         }
         if (table->columns[0].title != nullptr && !(is_one_block && table->has_header)) {
             print_header(table, begin, end, terminal->has_colours, stream);
@@ -275,7 +275,7 @@ static void print_tab_separated(const struct rf_table *table, FILE *stream)
 {
     for (size_t i = 0; i < table->count; i++) {
         bool is_last = (i + 1) % table->columns_count == 0;
-        (void)fprintf(stream, "%s%c", table->cells[i], is_last ? '\n' : '\t');
+        fprintf(stream, "%s%c", table->cells[i], is_last ? '\n' : '\t');
     }
 }
 

@@ -209,7 +209,7 @@ static void print_alternatives(const char *usage, const char *prefix)
     while (usage != nullptr) {
         int size = (int)strcspn(usage, " ");
         char word[WORD_SIZE];
-        (void)snprintf(word, sizeof(word), "%.*s", size, usage);
+        snprintf(word, sizeof(word), "%.*s", size, usage);
         print_word("", prefix, word);
         const char *bar = strstr(usage, " | ");
         usage = bar != nullptr ? bar + 3 : nullptr;
@@ -236,7 +236,7 @@ static void print_arguments(const struct input *input, const char *prefix)
     }
     usage += strspn(usage, "[");
     char word[WORD_SIZE];
-    (void)snprintf(word, sizeof(word), "%.*s", (int)strcspn(usage, " ]"), usage);
+    snprintf(word, sizeof(word), "%.*s", (int)strcspn(usage, " ]"), usage);
     print_kind(input, word, "", prefix);
 }
 

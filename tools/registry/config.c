@@ -40,7 +40,7 @@ static void default_id(const char *bind, char ret_id[RF_GOSSIP_OWN_NAME_SIZE_MAX
         host_port.port != 0) {
         number = host_port.port;
     }
-    (void)snprintf(ret_id + used, RF_GOSSIP_OWN_NAME_SIZE_MAX + 1 - used, "-%u", number);
+    snprintf(ret_id + used, RF_GOSSIP_OWN_NAME_SIZE_MAX + 1 - used, "-%u", number);
 }
 
 static int set_id(struct rf_registry_config *config, struct rf_error *err)
@@ -359,7 +359,7 @@ int rf_registry_config_advertised(const struct rf_registry_config *config, uint1
         return rf_error_set(err, -EINVAL, "address to advertise: host of %zu bytes, allowed %zu",
                             strlen(host_port.host), RF_NAME_SIZE_MAX - strlen("[]:65535"));
     }
-    (void)snprintf(ret_text, RF_REGISTRY_ADDRESS_SIZE, is_ipv6 ? "[%s]:%u" : "%s:%u",
-                   host_port.host, host_port.port);
+    snprintf(ret_text, RF_REGISTRY_ADDRESS_SIZE, is_ipv6 ? "[%s]:%u" : "%s:%u", host_port.host,
+             host_port.port);
     return 0;
 }

@@ -513,7 +513,7 @@ static const char usage[] =
 
 void rf_registry_config_print_help(FILE *stream)
 {
-    (void)fprintf(stream, "%s\nOptions:\n", usage); /* the caller checks ferror */
+    fprintf(stream, "%s\nOptions:\n", usage); /* the caller checks ferror */
     rf_options_print(&rf_registry_options, HELP_FIRST, stream);
     fputs("\nExamples:\n"
           "  A single registry that only this host can reach:\n"
@@ -534,22 +534,22 @@ static void describe_settings(void)
     for (size_t i = 0; i < RF_GOSSIP_SETTINGS_COUNT; i++) {
         const struct rf_gossip_setting_info *info = &rf_gossip_settings_info[i];
         char texts[5][RF_DURATION_TEXT_SIZE];
-        (void)snprintf(setting_help[i], sizeof(setting_help[i]),
-                       "%s Range: %s to %s. Default: lan %s, wan %s, local %s.", info->help,
-                       rf_setting_format(info, info->min, texts[0]),
-                       rf_setting_format(info, info->max, texts[1]),
-                       rf_setting_format(info, info->defaults[RF_GOSSIP_LAN], texts[2]),
-                       rf_setting_format(info, info->defaults[RF_GOSSIP_WAN], texts[3]),
-                       rf_setting_format(info, info->defaults[RF_GOSSIP_LOCAL], texts[4]));
+        snprintf(setting_help[i], sizeof(setting_help[i]),
+                 "%s Range: %s to %s. Default: lan %s, wan %s, local %s.", info->help,
+                 rf_setting_format(info, info->min, texts[0]),
+                 rf_setting_format(info, info->max, texts[1]),
+                 rf_setting_format(info, info->defaults[RF_GOSSIP_LAN], texts[2]),
+                 rf_setting_format(info, info->defaults[RF_GOSSIP_WAN], texts[3]),
+                 rf_setting_format(info, info->defaults[RF_GOSSIP_LOCAL], texts[4]));
     }
 }
 
 void rf_registry_config_print_help_all(FILE *stream)
 {
     describe_settings();
-    (void)fputs(usage, stream);
+    fputs(usage, stream);
     for (size_t i = 0; i < sizeof(help_groups) / sizeof(help_groups[0]); i++) {
-        (void)fprintf(stream, "\n%s:\n", help_groups[i].title);
+        fprintf(stream, "\n%s:\n", help_groups[i].title);
         rf_options_print(&rf_registry_options, help_groups[i].scope, stream);
     }
     fputs("\nOptions take one dash or two. A value follows a space or '='. A DURATION needs a\n"

@@ -187,8 +187,8 @@ static int read_file(struct rf_config_sources *sources, const char *path, bool m
 
 static const char *variable_of(const struct rf_option *option, char name[RF_OPTION_NAME_SIZE])
 {
-    (void)snprintf(name, RF_OPTION_NAME_SIZE, PREFIX "%s",
-                   option->parent != nullptr ? option->parent : option->name);
+    snprintf(name, RF_OPTION_NAME_SIZE, PREFIX "%s",
+             option->parent != nullptr ? option->parent : option->name);
     for (char *at = name; *at != '\0'; at++) {
         *at = (char)(*at == '-' ? '_' : toupper((unsigned char)*at));
     }
@@ -232,7 +232,7 @@ static const struct rf_option *misspelled_option(const struct rf_options *option
         return nullptr;
     }
     char variable[RF_OPTION_NAME_SIZE];
-    (void)snprintf(variable, sizeof(variable), "%.*s", (int)strcspn(entry, "="), entry);
+    snprintf(variable, sizeof(variable), "%.*s", (int)strcspn(entry, "="), entry);
     if (strstr(variable, "_PORT") != nullptr || strstr(variable, "_SERVICE_") != nullptr) {
         return nullptr; /* Kubernetes sets these for each service whose name begins with regfast */
     }
@@ -322,8 +322,7 @@ static const char *origin_of(const struct rf_config_sources *sources, size_t ind
     if (rf_options_given_text(&sources->settings, index) == nullptr) {
         return nullptr;
     }
-    (void)snprintf(origin, ORIGIN_SIZE, "%s:%d", sources->path,
-                   sources->settings.values[index].line);
+    snprintf(origin, ORIGIN_SIZE, "%s:%d", sources->path, sources->settings.values[index].line);
     return origin;
 }
 
@@ -331,7 +330,7 @@ static const char *origin_of(const struct rf_config_sources *sources, size_t ind
 static bool mentions(const char *text, const struct rf_option *option)
 {
     char word[RF_OPTION_NAME_SIZE];
-    (void)snprintf(word, sizeof(word), "%s%s", option->parent != nullptr ? "" : "-", option->name);
+    snprintf(word, sizeof(word), "%s%s", option->parent != nullptr ? "" : "-", option->name);
     for (const char *at = text; (at = strstr(at, word)) != nullptr; at++) {
         if ((at == text || at[-1] == ' ') && strspn(at, NAME_CHARACTERS) == strlen(word)) {
             return true;
@@ -371,8 +370,7 @@ void rf_config_sources_print(const struct rf_config_sources *sources, size_t ind
         option->parent != nullptr
             ? fprintf(stream, "%s = %s=%s", option->parent, option->name, value)
             : fprintf(stream, "%s%s = %s", value[0] == '\0' ? "#" : "", option->name, value);
-    (void)fprintf(stream, "%*s # %s\n", used < SOURCE_COLUMN ? SOURCE_COLUMN - used : 0, "",
-                  source);
+    fprintf(stream, "%*s # %s\n", used < SOURCE_COLUMN ? SOURCE_COLUMN - used : 0, "", source);
 }
 
 void rf_config_sources_log_variables(const struct rf_config_sources *sources,

@@ -345,9 +345,8 @@ static void log_started(const struct rf_registry *registry)
 static uint64_t first_signal_ms;
 static struct rf_async_log *log_at_exit;
 
-static void exit_immediately(int signal_number)
+static void exit_immediately(int)
 {
-    (void)signal_number;
     if (rf_clock_ns() / RF_MS - first_signal_ms < SIGNALS_APART_MS) {
         return;
     }
@@ -516,8 +515,8 @@ static int run(struct rf_registry *registry)
                                                                        registry->gossip, &err) < 0;
     if (!has_started || is_refused || rf_registry_begin_serving(registry, &err) < 0) {
         char text[sizeof(err.text) + 16];
-        (void)snprintf(text, sizeof(text), "%sregistry: %s",
-                       rf_async_log_priority(STDERR_FILENO, RF_LOG_ERROR), err.text);
+        snprintf(text, sizeof(text), "%sregistry: %s",
+                 rf_async_log_priority(STDERR_FILENO, RF_LOG_ERROR), err.text);
         rf_async_log_put(registry->async_log, text);
         return is_refused ? EXIT_USAGE : EXIT_START;
     }

@@ -14,7 +14,7 @@ static void print_series(FILE *stream, enum rf_metric family, const struct rf_co
 {
     for (size_t i = 0; i < count; i++) {
         if (rows[i].family == family) {
-            (void)fprintf(stream, "\t%s\t%s\n", rows[i].name, rows[i].labels);
+            fprintf(stream, "\t%s\t%s\n", rows[i].name, rows[i].labels);
         }
     }
 }
@@ -25,8 +25,8 @@ void rf_registry_print_metrics(FILE *stream)
     rf_gossip_metrics_init(&gossip);
     for (enum rf_metric i = 0; i < RF_METRIC_FAMILIES_COUNT; i++) {
         const struct rf_metric_family *family = &rf_metric_families[i];
-        (void)fprintf(stream, "%s\t%s\t%s\t%s\n", family->name, family->type, family->labels,
-                      family->help);
+        fprintf(stream, "%s\t%s\t%s\t%s\n", family->name, family->type, family->labels,
+                family->help);
         print_series(stream, i, rf_server_counters_info, RF_SERVER_COUNTERS_COUNT);
         print_series(stream, i, rf_dns_counters_info, RF_DNS_COUNTERS_COUNT);
         print_series(stream, i, rf_source_file_counters_info, RF_EXTERNAL_SOURCES_COUNT);

@@ -600,7 +600,7 @@ static int set_health(struct regfast_registration *registration, struct rf_own_h
     if (code < 0) {
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
-    (void)snprintf(health.output, sizeof(health.output), "%s", output != nullptr ? output : "");
+    snprintf(health.output, sizeof(health.output), "%s", output != nullptr ? output : "");
     rf_text_clean(health.output);
     code = rf_runner_set_health(registration->runner, health, &err);
     return rf_client_report(code, &err, errbuf, errbuf_size);

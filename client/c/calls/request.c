@@ -234,8 +234,8 @@ const char *regfast_strerror(int code)
 int rf_client_report(int code, const struct rf_error *err, char *errbuf, size_t errbuf_size)
 {
     if (code < 0 && errbuf != nullptr && errbuf_size > 0) {
-        (void)snprintf(errbuf, errbuf_size, "%s",
-                       err->text[0] != '\0' ? err->text : regfast_strerror(code));
+        snprintf(errbuf, errbuf_size, "%s",
+                 err->text[0] != '\0' ? err->text : regfast_strerror(code));
     }
     return code;
 }

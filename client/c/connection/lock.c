@@ -34,9 +34,9 @@ static void wait_until(struct rf_lock *lock, pthread_cond_t *condition, uint64_t
     RF_DEFER_CANCELLATION();
     const struct timespec deadline = rf_clock_timespec(deadline_ns);
     if (deadline_ns == UINT64_MAX) {
-        (void)pthread_cond_wait(condition, &lock->mutex); /* cannot fail */
+        pthread_cond_wait(condition, &lock->mutex); /* cannot fail */
     } else {
-        (void)pthread_cond_timedwait(condition, &lock->mutex, &deadline); /* callers recheck */
+        pthread_cond_timedwait(condition, &lock->mutex, &deadline); /* callers recheck */
     }
 }
 

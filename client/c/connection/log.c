@@ -57,7 +57,7 @@ void rf_application_log(const char *format, ...)
     line->process = rf_process_id();
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(line->text, sizeof(line->text), format, arguments);
+    vsnprintf(line->text, sizeof(line->text), format, arguments);
     va_end(arguments);
     pthread_t thread;
     if (rf_thread_start(&thread, deliver, line) == 0) {

@@ -15,12 +15,12 @@ constexpr int PERCENT_STEP = 10; /* the least share, and the least change, that 
 void rf_largest_key_init(struct rf_largest_key *largest)
 {
     *largest = (struct rf_largest_key){.stride = 1};
-    (void)pthread_mutex_init(&largest->mutex, nullptr); /* cannot fail without attributes */
+    pthread_mutex_init(&largest->mutex, nullptr); /* cannot fail without attributes */
 }
 
 void rf_largest_key_fini(struct rf_largest_key *largest)
 {
-    (void)pthread_mutex_destroy(&largest->mutex);
+    pthread_mutex_destroy(&largest->mutex);
 }
 
 /* The key's counter, or else the smallest. */
@@ -53,7 +53,7 @@ void rf_largest_key_add(struct rf_largest_key *largest, struct rf_slice key, uin
         memcpy(counter->key, key.data, counter->size);
     }
     largest->samples_count++;
-    (void)pthread_mutex_unlock(&largest->mutex);
+    pthread_mutex_unlock(&largest->mutex);
 }
 
 static void end_window(struct rf_largest_key *largest)
@@ -77,23 +77,23 @@ static void end_window(struct rf_largest_key *largest)
 uint32_t rf_largest_key_round(struct rf_largest_key *largest, double cost)
 {
     atomic_store(&largest->stride, (uint64_t)(cost / SAMPLES_PER_ROUND) + 1);
-    (void)pthread_mutex_lock(&largest->mutex);
+    pthread_mutex_lock(&largest->mutex);
     if (++largest->rounds_count % WINDOW_ROUNDS == 0) {
         end_window(largest);
     }
     const uint32_t percent = largest->percent;
-    (void)pthread_mutex_unlock(&largest->mutex);
+    pthread_mutex_unlock(&largest->mutex);
     return percent;
 }
 
 int rf_largest_key_get(struct rf_largest_key *largest, char *ret_key, size_t *ret_size)
 {
-    (void)pthread_mutex_lock(&largest->mutex);
+    pthread_mutex_lock(&largest->mutex);
     const int percent = (int)largest->percent;
     if (percent > 0) {
         memcpy(ret_key, largest->result.key, largest->result.size + 1);
         *ret_size = largest->result.size;
     }
-    (void)pthread_mutex_unlock(&largest->mutex);
+    pthread_mutex_unlock(&largest->mutex);
     return percent;
 }

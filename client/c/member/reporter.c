@@ -105,12 +105,12 @@ static void publish(struct rf_reporter *reporter, const struct rf_rebalancer *re
 static bool sleep_until(struct rf_reporter *reporter, uint64_t end_ns)
 {
     const struct timespec end = rf_clock_timespec(end_ns);
-    (void)pthread_mutex_lock(&reporter->mutex);
+    pthread_mutex_lock(&reporter->mutex);
     while (reporter->is_running &&
            pthread_cond_timedwait(&reporter->has_stopped, &reporter->mutex, &end) == 0) {
     }
     const bool is_running = reporter->is_running;
-    (void)pthread_mutex_unlock(&reporter->mutex);
+    pthread_mutex_unlock(&reporter->mutex);
     return is_running;
 }
 
@@ -158,13 +158,13 @@ static int start_on_demand(struct rf_reporter *reporter)
         return REGFAST_EFORKED;
     }
     int code = 0;
-    (void)pthread_mutex_lock(&reporter->mutex);
+    pthread_mutex_lock(&reporter->mutex);
     if (!reporter->is_running) {
         code = -ESHUTDOWN;
     } else if (atomic_load(&reporter->rounds) == nullptr) {
         code = start_thread(reporter);
     }
-    (void)pthread_mutex_unlock(&reporter->mutex);
+    pthread_mutex_unlock(&reporter->mutex);
     return code;
 }
 
@@ -275,9 +275,8 @@ int rf_reporter_new(const struct regfast_register_options *options, struct rf_ru
         .runner = runner,
         .watch = options->rebalance_watch,
     };
-    (void)snprintf(reporter->id, sizeof(reporter->id), "%s",
-                   options->id != nullptr ? options->id : "");
-    (void)pthread_mutex_init(&reporter->mutex, nullptr); /* cannot fail without attributes */
+    snprintf(reporter->id, sizeof(reporter->id), "%s", options->id != nullptr ? options->id : "");
+    pthread_mutex_init(&reporter->mutex, nullptr); /* cannot fail without attributes */
     rf_largest_key_init(&reporter->largest_key);
     rf_cond_init(&reporter->has_stopped);
     if (reporter->watch != nullptr) {
@@ -295,11 +294,11 @@ int rf_reporter_new(const struct regfast_register_options *options, struct rf_ru
 int rf_reporter_start(struct rf_reporter *reporter, struct rf_exclusive *exclusive,
                       struct rf_error *err)
 {
-    (void)pthread_mutex_lock(&reporter->mutex);
+    pthread_mutex_lock(&reporter->mutex);
     reporter->is_running = true;
     reporter->exclusive = exclusive;
     const int code = reporter->watch != nullptr ? start_thread(reporter) : 0;
-    (void)pthread_mutex_unlock(&reporter->mutex);
+    pthread_mutex_unlock(&reporter->mutex);
     return code < 0 ? rf_error_set(err, code, "no thread for rebalancing: %s", rf_strerror(code))
                     : 0;
 }
@@ -309,11 +308,11 @@ void rf_reporter_stop(struct rf_reporter *reporter)
     if (reporter == nullptr) {
         return;
     }
-    (void)pthread_mutex_lock(&reporter->mutex);
+    pthread_mutex_lock(&reporter->mutex);
     const struct rounds *rounds = reporter->is_running ? atomic_load(&reporter->rounds) : nullptr;
     reporter->is_running = false;
-    (void)pthread_cond_signal(&reporter->has_stopped);
-    (void)pthread_mutex_unlock(&reporter->mutex);
+    pthread_cond_signal(&reporter->has_stopped);
+    pthread_mutex_unlock(&reporter->mutex);
     if (rounds != nullptr) {
         (void)pthread_join(rounds->thread, nullptr);
     }
@@ -330,8 +329,8 @@ void rf_reporter_free(struct rf_reporter *reporter)
         rf_hazard_record_release(reporter->record);
     }
     rf_largest_key_fini(&reporter->largest_key);
-    (void)pthread_cond_destroy(&reporter->has_stopped);
-    (void)pthread_mutex_destroy(&reporter->mutex);
+    pthread_cond_destroy(&reporter->has_stopped);
+    pthread_mutex_destroy(&reporter->mutex);
     free(atomic_load(&reporter->rounds));
     free(reporter);
 }

@@ -345,10 +345,10 @@ int rf_slow_start_new(const struct regfast_register_options *options, struct rf_
         .weight = options->weight,
     };
     (void)copy_access(options, ramp);
-    (void)snprintf(ramp->group, sizeof(ramp->group), "%s", options->group);
-    (void)snprintf(ramp->id, sizeof(ramp->id), "%s", options->id);
-    (void)snprintf(ramp->zone, sizeof(ramp->zone), "%s",
-                   rf_public_meta_zone(options->meta, options->meta_count));
+    snprintf(ramp->group, sizeof(ramp->group), "%s", options->group);
+    snprintf(ramp->id, sizeof(ramp->id), "%s", options->id);
+    snprintf(ramp->zone, sizeof(ramp->zone), "%s",
+             rf_public_meta_zone(options->meta, options->meta_count));
     int code = ramp->registries != nullptr ? open_client(ramp, ramp->registries, err) : 0;
     if (code >= 0) {
         code = rf_thread_start(&ramp->thread, run, ramp);

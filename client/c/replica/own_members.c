@@ -29,7 +29,7 @@ static void add_fork_handler(void)
 
 static void copy_name(char name[RF_NAME_SIZE_MAX + 1], const char *text)
 {
-    (void)snprintf(name, RF_NAME_SIZE_MAX + 1, "%s", text != nullptr ? text : "");
+    snprintf(name, RF_NAME_SIZE_MAX + 1, "%s", text != nullptr ? text : "");
 }
 
 int rf_own_member_add(struct rf_own_member *member, const char *group, const char *id,
@@ -44,28 +44,28 @@ int rf_own_member_add(struct rf_own_member *member, const char *group, const cha
     copy_name(member->id, id);
     copy_name(member->addr, addr);
     member->is_listed = true;
-    (void)pthread_mutex_lock(&lock);
+    pthread_mutex_lock(&lock);
     rf_list_append(&members, &member->link);
     changes_count++;
-    (void)pthread_mutex_unlock(&lock);
+    pthread_mutex_unlock(&lock);
     return 0;
 }
 
 void rf_own_member_set_addr(struct rf_own_member *member, const char *addr)
 {
-    (void)pthread_mutex_lock(&lock);
+    pthread_mutex_lock(&lock);
     copy_name(member->addr, addr);
     changes_count++;
-    (void)pthread_mutex_unlock(&lock);
+    pthread_mutex_unlock(&lock);
 }
 
 void rf_own_member_remove(struct rf_own_member *member)
 {
     if (member->is_listed) {
-        (void)pthread_mutex_lock(&lock);
+        pthread_mutex_lock(&lock);
         rf_list_remove(&members, &member->link);
         changes_count++;
-        (void)pthread_mutex_unlock(&lock);
+        pthread_mutex_unlock(&lock);
     }
 }
 
@@ -79,14 +79,14 @@ int regfast_is_replaced(const char *group, const char *id, const char *addr)
     }
     bool has_id = false;
     bool has_addr = false;
-    (void)pthread_mutex_lock(&lock);
+    pthread_mutex_lock(&lock);
     RF_LIST_EACH(member, &members, struct rf_own_member, link) {
         if (strcmp(member->id, id) == 0 && strcmp(member->group, group) == 0) {
             has_id = true;
             has_addr |= strcmp(member->addr, addr) == 0;
         }
     }
-    (void)pthread_mutex_unlock(&lock);
+    pthread_mutex_unlock(&lock);
     return has_id && !has_addr;
 }
 

@@ -24,12 +24,12 @@ static bool has_fork_handlers;
 
 static void lock_replicas(void)
 {
-    (void)pthread_mutex_lock(&replicas_mutex);
+    pthread_mutex_lock(&replicas_mutex);
 }
 
 static void unlock_replicas(void)
 {
-    (void)pthread_mutex_unlock(&replicas_mutex);
+    pthread_mutex_unlock(&replicas_mutex);
 }
 
 /* Sends all lookups to the slow path, so that the fast path needs no test for a fork. */
@@ -71,7 +71,7 @@ int rf_replica_new(const char *group, struct rf_replica **ret_replica, struct rf
     strcpy(replica->group, group);
     replica->is_disconnected = true;
     replica->size_max = RF_REPLICA_SIZE_MAX_DEFAULT;
-    (void)pthread_mutex_init(&replica->mutex, nullptr); /* cannot fail without attributes */
+    pthread_mutex_init(&replica->mutex, nullptr); /* cannot fail without attributes */
     lock_replicas();
     rf_list_append(&replicas, &replica->link);
     unlock_replicas();
@@ -95,7 +95,7 @@ void rf_replica_free(struct rf_replica *replica)
     rf_hazard_fini(&replica->hazard);
     rf_member_table_free(replica->table);
     rf_catalog_free(replica->committed);
-    (void)pthread_mutex_destroy(&replica->mutex);
+    pthread_mutex_destroy(&replica->mutex);
     free(replica);
 }
 
@@ -125,9 +125,9 @@ static void abandon_update(struct rf_replica *replica)
     replica->is_accepted = false;
     replica->is_deferred = false;
     replica->members_wait_ns = 0;
-    (void)pthread_mutex_lock(&replica->mutex);
+    pthread_mutex_lock(&replica->mutex);
     replica->is_unbroken = false;
-    (void)pthread_mutex_unlock(&replica->mutex);
+    pthread_mutex_unlock(&replica->mutex);
 }
 
 void rf_replica_connected(struct rf_replica *replica, const char *server)
@@ -135,7 +135,7 @@ void rf_replica_connected(struct rf_replica *replica, const char *server)
     abandon_update(replica);
     replica->is_disconnected = false;
     replica->has_skipped_page = false;
-    (void)snprintf(replica->server, sizeof(replica->server), "%s", server);
+    snprintf(replica->server, sizeof(replica->server), "%s", server);
 }
 
 void rf_replica_disconnected(struct rf_replica *replica)
@@ -272,8 +272,7 @@ static void note_confirmed(struct rf_replica *replica, uint64_t now_ns)
     replica->is_alone = replica->registry_state == RF_CLUSTER_ALONE;
     replica->members_waited_ns = 0;
     replica->confirmed_ns = now_ns;
-    (void)snprintf(replica->status.registry, sizeof(replica->status.registry), "%s",
-                   replica->server);
+    snprintf(replica->status.registry, sizeof(replica->status.registry), "%s", replica->server);
 }
 
 /*
@@ -312,7 +311,7 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
         return code;
     }
     replica->committed = nullptr;
-    (void)pthread_mutex_lock(&replica->mutex);
+    pthread_mutex_lock(&replica->mutex);
     rf_trackers_record(replica, view);
     view->hazard.needs_slow_path |= replica->is_inherited;
     rf_hazard_publish(&replica->hazard, &view->hazard);
@@ -325,7 +324,7 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
         replica->status.updates++;
         note_confirmed(replica, *update_ns);
     }
-    (void)pthread_mutex_unlock(&replica->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     return 0;
 }
 
@@ -392,9 +391,9 @@ static int publish(struct rf_replica *replica, uint64_t now_ns, struct rf_error 
         swap_view(replica, replica->instance, replica->version, &now_ns) < 0) {
         return rf_error_set(err, -ENOMEM, "no memory for a view of group '%s'", replica->group);
     }
-    (void)pthread_mutex_lock(&replica->mutex);
+    pthread_mutex_lock(&replica->mutex);
     note_confirmed(replica, now_ns);
-    (void)pthread_mutex_unlock(&replica->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     rf_replica_tidy(replica, now_ns);
     return 0;
 }
@@ -402,11 +401,11 @@ static int publish(struct rf_replica *replica, uint64_t now_ns, struct rf_error 
 static int refuse(struct rf_replica *replica, const char *reason, struct rf_error *err)
 {
     char quoted[RF_QUOTE_SIZE];
-    (void)pthread_mutex_lock(&replica->mutex);
-    (void)snprintf(replica->refusal, sizeof(replica->refusal), "%s: group %s %s", replica->server,
-                   rf_text_quote(replica->group, quoted), reason);
+    pthread_mutex_lock(&replica->mutex);
+    snprintf(replica->refusal, sizeof(replica->refusal), "%s: group %s %s", replica->server,
+             rf_text_quote(replica->group, quoted), reason);
     replica->status.refused++;
-    (void)pthread_mutex_unlock(&replica->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     return rf_error_set(err, RF_EUNAVAILABLE, "%s", replica->refusal);
 }
 
@@ -478,9 +477,9 @@ bool rf_replica_wait_for_members(struct rf_replica *replica, uint64_t interval_n
 void rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns)
 {
     if (replica->is_accepted && !replica->is_updating) {
-        (void)pthread_mutex_lock(&replica->mutex);
+        pthread_mutex_lock(&replica->mutex);
         replica->confirmed_ns = now_ns;
-        (void)pthread_mutex_unlock(&replica->mutex);
+        pthread_mutex_unlock(&replica->mutex);
     }
     rf_replica_tidy(replica, now_ns);
 }
@@ -490,9 +489,9 @@ static int refuse_digest(struct rf_replica *replica, uint64_t received, uint64_t
 {
     char quoted[RF_QUOTE_SIZE];
     reset_received(replica);
-    (void)pthread_mutex_lock(&replica->mutex);
+    pthread_mutex_lock(&replica->mutex);
     replica->status.resyncs++;
-    (void)pthread_mutex_unlock(&replica->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     return rf_error_set(err, RF_EDIGEST, "%s: group %s: digest %016llx, its members give %016llx",
                         replica->server, rf_text_quote(replica->group, quoted),
                         (unsigned long long)received, (unsigned long long)made);
@@ -566,9 +565,9 @@ int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply
         reset_received(replica);
         (void)rf_error_prefix(err, code, "%s: group %s is too large", replica->server,
                               RF_QUOTED(replica->group));
-        (void)pthread_mutex_lock(&replica->mutex);
+        pthread_mutex_lock(&replica->mutex);
         strcpy(replica->refusal, err->text);
-        (void)pthread_mutex_unlock(&replica->mutex);
+        pthread_mutex_unlock(&replica->mutex);
     }
     return code;
 }
@@ -601,20 +600,20 @@ int rf_replica_flush(struct rf_replica *replica, uint64_t now_ns, struct rf_erro
 
 void rf_replica_set_error(struct rf_replica *replica, int code)
 {
-    (void)pthread_mutex_lock(&replica->mutex);
+    pthread_mutex_lock(&replica->mutex);
     replica->status.error = code;
-    (void)pthread_mutex_unlock(&replica->mutex);
+    pthread_mutex_unlock(&replica->mutex);
 }
 
 static void mark_stale(struct rf_replica *replica)
 {
     replica->is_accepted = false;
-    (void)pthread_mutex_lock(&replica->mutex);
-    (void)snprintf(replica->refusal, sizeof(replica->refusal),
-                   "%s: this registry is not synchronized with the cluster, or it started less "
-                   "than 30 s ago and does not know the group",
-                   replica->server);
-    (void)pthread_mutex_unlock(&replica->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    snprintf(replica->refusal, sizeof(replica->refusal),
+             "%s: this registry is not synchronized with the cluster, or it started less "
+             "than 30 s ago and does not know the group",
+             replica->server);
+    pthread_mutex_unlock(&replica->mutex);
 }
 
 void rf_replica_set_state(struct rf_replica *replica, enum rf_cluster_state state)
@@ -673,8 +672,8 @@ int rf_replica_copy_inherited(struct rf_replica *replica, const struct rf_replic
     replica->version = rf_view_wire_version(view);
     memcpy(replica->server, inherited->status.registry, sizeof(replica->server));
     code = publish(replica, inherited->confirmed_ns, err);
-    (void)snprintf(replica->refusal, sizeof(replica->refusal),
-                   "no registry has confirmed the copy from the parent process");
+    snprintf(replica->refusal, sizeof(replica->refusal),
+             "no registry has confirmed the copy from the parent process");
     return code;
 }
 
@@ -694,7 +693,7 @@ void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t sta
                        struct regfast_watch_status *ret_status)
 {
     const size_t size = ret_status->size;
-    (void)pthread_mutex_lock(&replica->mutex);
+    pthread_mutex_lock(&replica->mutex);
     const uint64_t age_ns = now_ns > replica->confirmed_ns ? now_ns - replica->confirmed_ns : 0;
     *ret_status = replica->status;
     ret_status->size = size;
@@ -707,7 +706,7 @@ void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t sta
         ret_status->state = is_stale ? REGFAST_WATCH_STALE : live;
         ret_status->age_ms = age_ns / RF_MS;
     }
-    (void)pthread_mutex_unlock(&replica->mutex);
+    pthread_mutex_unlock(&replica->mutex);
 }
 
 static struct regfast_member_list *make_list(const struct rf_view *view)
@@ -731,11 +730,11 @@ int rf_replica_members(struct rf_replica *replica, struct regfast_member_list **
                        struct rf_error *err)
 {
     /* The lock keeps the writer from retiring the view. */
-    (void)pthread_mutex_lock(&replica->mutex);
+    pthread_mutex_lock(&replica->mutex);
     const struct rf_view *view = rf_replica_view(replica);
     const bool is_known = view->kind != RF_VIEW_UNKNOWN;
     struct regfast_member_list *list = is_known ? make_list(view) : nullptr;
-    (void)pthread_mutex_unlock(&replica->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     if (list == nullptr) {
         return is_known ? rf_error_set(err, -ENOMEM, "no memory for the members of a group")
                         : rf_error_set(err, REGFAST_ENOTREADY, "there is no copy of group '%s' yet",

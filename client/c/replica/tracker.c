@@ -90,9 +90,9 @@ static bool has_deferred_change(const struct rf_replica *replica, const char *id
 
 bool rf_trackers_would_miss(struct rf_replica *replica, const struct rf_wire_watch_reply *page)
 {
-    (void)pthread_mutex_lock(&replica->mutex);
+    pthread_mutex_lock(&replica->mutex);
     const bool is_tracked = replica->trackers.first != nullptr;
-    (void)pthread_mutex_unlock(&replica->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     struct rf_wire_cursor changes = page->changes;
     struct rf_wire_member change;
     while (is_tracked && replica->is_deferred && rf_wire_watch_next(&changes, &change)) {
@@ -105,7 +105,7 @@ bool rf_trackers_would_miss(struct rf_replica *replica, const struct rf_wire_wat
 
 void rf_replica_renew(struct rf_replica *replica, uint64_t until_ns)
 {
-    (void)pthread_mutex_lock(&replica->mutex);
+    pthread_mutex_lock(&replica->mutex);
     const uint64_t now_ns = rf_clock_ns();
     if (until_ns == 0 || replica->refusal[0] != '\0' || replica->status.error != 0) {
         atomic_store(&replica->current_until_ns, 0);
@@ -121,7 +121,7 @@ void rf_replica_renew(struct rf_replica *replica, uint64_t until_ns)
     RF_LIST_EACH(tracker, &replica->trackers, struct regfast_tracker, link) {
         arm(tracker, now_ns);
     }
-    (void)pthread_mutex_unlock(&replica->mutex);
+    pthread_mutex_unlock(&replica->mutex);
 }
 
 /* ---- for the application ---- */
@@ -140,12 +140,12 @@ int rf_tracker_new(struct rf_replica *replica, const char *id, struct regfast_tr
     *tracker = (struct regfast_tracker){.replica = replica, .fd = fd, .process = getpid()};
     RF_ASSERT(strlen(id) < sizeof(tracker->id));
     strcpy(tracker->id, id);
-    (void)pthread_mutex_lock(&replica->mutex); /* also keeps the writer from retiring the view */
+    pthread_mutex_lock(&replica->mutex); /* also keeps the writer from retiring the view */
     tracker->periods_count = replica->periods_count;
     record(tracker, nullptr, rf_replica_view(replica));
     rf_list_append(&replica->trackers, &tracker->link);
     arm(tracker, rf_clock_ns());
-    (void)pthread_mutex_unlock(&replica->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     *ret_tracker = tracker;
     return 0;
 }
@@ -157,9 +157,9 @@ void regfast_tracker_free(struct regfast_tracker *tracker)
     if (tracker == nullptr || tracker->process != getpid()) {
         return;
     }
-    (void)pthread_mutex_lock(&tracker->replica->mutex);
+    pthread_mutex_lock(&tracker->replica->mutex);
     rf_list_remove(&tracker->replica->trackers, &tracker->link);
-    (void)pthread_mutex_unlock(&tracker->replica->mutex);
+    pthread_mutex_unlock(&tracker->replica->mutex);
     rf_moves_clear(&tracker->moves);
     (void)close(tracker->fd);
     free(tracker);
@@ -199,10 +199,10 @@ int regfast_tracker_next(struct regfast_tracker *tracker, struct regfast_moves *
     if (tracker->process != getpid()) {
         return REGFAST_EFORKED;
     }
-    (void)pthread_mutex_lock(&tracker->replica->mutex);
+    pthread_mutex_lock(&tracker->replica->mutex);
     const uint64_t now_ns = rf_clock_ns();
     const int code = has_news(tracker, now_ns) ? take_news(tracker, now_ns, ret_moves) : 0;
     arm(tracker, now_ns);
-    (void)pthread_mutex_unlock(&tracker->replica->mutex);
+    pthread_mutex_unlock(&tracker->replica->mutex);
     return code;
 }

@@ -36,9 +36,8 @@ void rf_swim_catch_up(struct rf_swim *swim, uint64_t now_ns, bool is_at_once)
     swim->catch_up_at_ns = catch_up_at_ns(swim, now_ns, swim->catch_up_step);
 }
 
-static bool is_suspect(const struct rf_node *node, const void *context)
+static bool is_suspect(const struct rf_node *node, const void *)
 {
-    (void)context;
     return node->state == RF_NODE_SUSPECT;
 }
 

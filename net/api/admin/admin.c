@@ -27,10 +27,9 @@ static int set_argument(struct rf_admin_request *admin, const char *field, const
     return 0;
 }
 
-static int parse_force_leave(const struct rf_request *request, json_t *body,
+static int parse_force_leave(const struct rf_request *, json_t *body,
                              struct rf_admin_request *admin, struct rf_error *err)
 {
-    (void)request;
     const char *name;
     int prune = 0;
     json_error_t error;
@@ -44,10 +43,9 @@ static int parse_force_leave(const struct rf_request *request, json_t *body,
     return set_argument(admin, "name", name, err);
 }
 
-static int parse_cluster_size(const struct rf_request *request, json_t *body,
+static int parse_cluster_size(const struct rf_request *, json_t *body,
                               struct rf_admin_request *admin, struct rf_error *err)
 {
-    (void)request;
     json_int_t size = 0;
     json_error_t error;
     if (json_unpack_ex(body, &error, 0, "{s?:I !}", "size", &size) < 0) {
@@ -61,10 +59,9 @@ static int parse_cluster_size(const struct rf_request *request, json_t *body,
     return 0;
 }
 
-static int parse_panic_threshold(const struct rf_request *request, json_t *body,
+static int parse_panic_threshold(const struct rf_request *, json_t *body,
                                  struct rf_admin_request *admin, struct rf_error *err)
 {
-    (void)request;
     json_int_t percent = -1;
     json_error_t error;
     if (json_unpack_ex(body, &error, 0, "{s?:I !}", "percent", &percent) < 0) {

@@ -17,10 +17,9 @@ static ProtobufCBinaryData optional_name(const char *name, struct rf_protobuf_na
 
 /* ---- marks ---- */
 
-static void encode_result(struct rf_rpc *call, const struct rf_lease_request *request,
+static void encode_result(struct rf_rpc *call, const struct rf_lease_request *,
                           const struct rf_write_step *step)
 {
-    (void)request;
     Regfast__V1__DrainResponse response = REGFAST__V1__DRAIN_RESPONSE__INIT;
     response.confirmed = step->code == RF_CODE_OK;
     rf_protobuf_add(call, &response.base);
@@ -90,9 +89,8 @@ void rf_grpc_undrain(struct rf_rpc *call, const struct rf_service_context *conte
     run_drain(call, context, message, true);
 }
 
-static void add_drain(void *call, const struct rf_mark *drain, const char *state)
+static void add_drain(void *call, const struct rf_mark *drain, const char *)
 {
-    (void)state;
     struct rf_protobuf_name group, id, reason;
     Regfast__V1__DrainMark mark = REGFAST__V1__DRAIN_MARK__INIT;
     mark.group = rf_protobuf_name(drain->group, &group);
@@ -105,10 +103,8 @@ static void add_drain(void *call, const struct rf_mark *drain, const char *state
     rf_protobuf_add(call, &part.base);
 }
 
-void rf_grpc_drains(struct rf_rpc *call, const struct rf_service_context *context,
-                    const void *message)
+void rf_grpc_drains(struct rf_rpc *call, const struct rf_service_context *context, const void *)
 {
-    (void)message;
     if (rf_api_admit_list(call, context)) {
         const Regfast__V1__DrainsResponse empty = REGFAST__V1__DRAINS_RESPONSE__INIT;
         rf_protobuf_add(call, &empty.base);

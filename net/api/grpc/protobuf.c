@@ -62,10 +62,9 @@ static void *arena_take(void *context, size_t size)
     return arena->next - size;
 }
 
-static void arena_keep(void *context, void *block)
+static void arena_keep(void *context, void *)
 {
     (void)context; /* the arena is freed at once */
-    (void)block;
 }
 
 const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescriptor *type,

@@ -267,7 +267,7 @@ static void write_version(struct rf_writer *out, const struct rf_body_view *view
     const struct rf_group *group = view->group;
     char version[RF_VERSION_TEXT_SIZE];
     char digest[DIGEST_TEXT_SIZE];
-    (void)snprintf(digest, sizeof(digest), "%016" PRIx64, group->digest);
+    snprintf(digest, sizeof(digest), "%016" PRIx64, group->digest);
     Regfast__V1__MembersResponse part = REGFAST__V1__MEMBERS_RESPONSE__INIT;
     part.version = rf_protobuf_text(
         rf_version_format((struct rf_version){view->instance, group->version}, version));

@@ -135,10 +135,8 @@ static void list_services(struct rf_rpc *call, Reflection__Response response)
     rf_protobuf_add(call, &response.base);
 }
 
-void rf_grpc_reflect(struct rf_rpc *call, const struct rf_service_context *context,
-                     const void *message)
+void rf_grpc_reflect(struct rf_rpc *call, const struct rf_service_context *, const void *message)
 {
-    (void)context;
     const Reflection__Request *request = message;
     Reflection__Response response = REFLECTION__RESPONSE__INIT;
     response.host = request->host;

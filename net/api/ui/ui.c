@@ -44,7 +44,7 @@ bool rf_ui_redirect(const struct rf_request *request)
     }
     char *url = rf_rpc_state(call, URL_SIZE, nullptr);
     if (url != nullptr) { /* the protocols have refused control characters in a header */
-        (void)snprintf(url, URL_SIZE, "https://%.*s/", (int)host.size, (const char *)host.data);
+        snprintf(url, URL_SIZE, "https://%.*s/", (int)host.size, (const char *)host.data);
         rf_rpc_set_reply_header(call, "Location", url);
         rf_write(rf_rpc_reply(call, 307, "text/plain"),
                  "this registry requires TLS; use https://\n");

@@ -177,9 +177,8 @@ static void begin_listed_mark(struct rf_writer *out, const struct rf_mark *mark)
     write_time(out, ",\"since\":", mark->since_ms);
 }
 
-static void write_drain(void *out, const struct rf_mark *mark, const char *state)
+static void write_drain(void *out, const struct rf_mark *mark, const char *)
 {
-    (void)state;
     begin_listed_mark(out, mark);
     rf_write(out, "}");
 }

@@ -352,9 +352,8 @@ static void write_router(struct rf_writer *out, const char *name, const char *ad
     rf_write_format(out, ",\"service\":\"%s\",\"parentRefs\":[\"regfast@file\"]}", name);
 }
 
-static void write_service(struct rf_writer *out, const char *name, const char *addr)
+static void write_service(struct rf_writer *out, const char *, const char *addr)
 {
-    (void)name;
     rf_write_format(out, "{\"loadBalancer\":{\"servers\":[{\"url\":\"http://%s\"}]}}", addr);
 }
 
@@ -373,8 +372,7 @@ static void write_entries(struct section *section, const struct rf_group *group)
         char *end = escape(group->name, name);
         *end++ = ':';
         if (escape(member->id, end) - name > TRAEFIK_NAME_SIZE_MAX) {
-            (void)snprintf(name + TRAEFIK_NAME_SIZE_MAX, RF_DECIMAL_SIZE + 1, "+%zu",
-                           section->count);
+            snprintf(name + TRAEFIK_NAME_SIZE_MAX, RF_DECIMAL_SIZE + 1, "+%zu", section->count);
         }
         rf_write_format(section->out, "%s\"%s\":", section->count++ == 0 ? section->head : ",",
                         name);

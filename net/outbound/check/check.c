@@ -63,7 +63,7 @@ struct pollfd rf_check_pollfd(const struct rf_check *check)
 /* `reason` is empty for a pass. */
 static void count(struct rf_check *check, enum rf_check_result result, const char *reason)
 {
-    (void)snprintf(check->reason, sizeof(check->reason), "%s", reason);
+    snprintf(check->reason, sizeof(check->reason), "%s", reason);
     rf_health_count(&check->health, &check->settings, result);
     check->has_counted = true;
 }
@@ -291,8 +291,8 @@ static void end_attempt(struct rf_check *check)
     const bool is_connecting = check->phase == RF_CHECK_CONNECTING;
     if (check->phase != RF_CHECK_DISCARDING) {
         char reason[RF_CHECK_REASON_SIZE];
-        (void)snprintf(reason, sizeof(reason), "no %s within %u ms",
-                       is_connecting ? "connection" : "response", check->settings.timeout_ms);
+        snprintf(reason, sizeof(reason), "no %s within %u ms",
+                 is_connecting ? "connection" : "response", check->settings.timeout_ms);
         count(check, RF_CHECK_TIMED_OUT, reason);
     }
     if (is_connecting) {

@@ -57,10 +57,10 @@ const char *rf_grpc_health_verdict(const struct rf_grpc_health *response,
         return "the response is not gRPC; does the port need TLS?";
     }
     if (response->code != 0) {
-        (void)snprintf(text, RF_GRPC_HEALTH_TEXT_SIZE, "gRPC status %u%s", response->code,
-                       response->code == CODE_NOT_FOUND       ? ": unknown service name"
-                       : response->code == CODE_UNIMPLEMENTED ? ": no grpc.health.v1 service"
-                                                              : "");
+        snprintf(text, RF_GRPC_HEALTH_TEXT_SIZE, "gRPC status %u%s", response->code,
+                 response->code == CODE_NOT_FOUND       ? ": unknown service name"
+                 : response->code == CODE_UNIMPLEMENTED ? ": no grpc.health.v1 service"
+                                                        : "");
         return text;
     }
     const uint8_t *start = response->start;

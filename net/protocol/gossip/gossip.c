@@ -61,11 +61,10 @@ size_t rf_gossip_refusal_encode(uint8_t out[RF_GOSSIP_REFUSAL_SIZE_MAX], const c
     return sizeof(head) + 2 + (size_t)size;
 }
 
-static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_service_context *context,
+static enum rf_protocol_status feed(struct rf_peer *, const struct rf_service_context *context,
                                     const uint8_t *in, size_t in_size, uint8_t *out,
                                     size_t out_size, struct rf_protocol_result *ret_result)
 {
-    (void)peer;
     const enum rf_gossip_first first = rf_gossip_first(in, in_size);
     *ret_result = (struct rf_protocol_result){};
     if (first == RF_GOSSIP_FIRST_MORE) {

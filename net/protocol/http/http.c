@@ -247,11 +247,9 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
 }
 
 enum rf_protocol_status rf_http_notify(struct rf_peer *peer,
-                                       const struct rf_service_context *context, uint8_t *out,
-                                       size_t out_size, struct rf_protocol_result *ret_result)
+                                       const struct rf_service_context *context, uint8_t *, size_t,
+                                       struct rf_protocol_result *ret_result)
 {
-    (void)out;
-    (void)out_size;
     rf_rpcs_wake(&peer->client_state, context->watches);
     *ret_result = (struct rf_protocol_result){.deadline_ns = context->now_ns};
     return RF_PROTOCOL_NEED_INPUT;

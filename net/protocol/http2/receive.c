@@ -16,9 +16,8 @@ constexpr int WORK_PER_BYTE = 2;
 constexpr int WORK_PER_SETTINGS = RF_HTTP2_STREAMS_MAX;
 constexpr int HEADER_BYTES_PER_WORK = 16; /* of decoded bytes; one input byte can expand to 4 KiB */
 
-static int on_begin_headers(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *user)
+static int on_begin_headers(nghttp2_session *, const nghttp2_frame *frame, void *user)
 {
-    (void)nghttp2;
     struct rf_http2_session *session = user;
     session->block =
         (struct rf_http2_block){.is_trailer = frame->headers.cat != NGHTTP2_HCAT_REQUEST};
@@ -28,12 +27,9 @@ static int on_begin_headers(nghttp2_session *nghttp2, const nghttp2_frame *frame
     return 0;
 }
 
-static int on_header(nghttp2_session *nghttp2, const nghttp2_frame *frame, const uint8_t *name,
-                     size_t name_size, const uint8_t *value, size_t value_size, uint8_t flags,
-                     void *user)
+static int on_header(nghttp2_session *, const nghttp2_frame *frame, const uint8_t *name,
+                     size_t name_size, const uint8_t *value, size_t value_size, uint8_t, void *user)
 {
-    (void)nghttp2;
-    (void)flags;
     struct rf_http2_session *session = user;
     const size_t size = name_size + value_size + FIELD_OVERHEAD;
     session->work += size / HEADER_BYTES_PER_WORK;
@@ -50,11 +46,9 @@ static int on_header(nghttp2_session *nghttp2, const nghttp2_frame *frame, const
     return 0;
 }
 
-static int on_data(nghttp2_session *nghttp2, uint8_t flags, int32_t id, const uint8_t *data,
-                   size_t size, void *user)
+static int on_data(nghttp2_session *, uint8_t, int32_t id, const uint8_t *data, size_t size,
+                   void *user)
 {
-    (void)nghttp2;
-    (void)flags;
     struct rf_http2_session *session = user;
     struct rf_http2_stream *stream = rf_http2_find(session, id);
     if (stream != nullptr) {

@@ -44,10 +44,9 @@ static void record_progress(struct rf_http2_session *session, struct rf_http2_st
 
 /* Chooses the size of the next DATA frame, which on_send_data then writes. libnghttp2's own buffer
  * is bypassed, so that its pages do not become resident in each connection. */
-static ssize_t on_read_body(nghttp2_session *nghttp2, int32_t id, uint8_t *buffer, size_t window,
+static ssize_t on_read_body(nghttp2_session *nghttp2, int32_t id, uint8_t *, size_t window,
                             uint32_t *flags, nghttp2_data_source *source, void *user)
 {
-    (void)buffer;
     struct rf_http2_session *session = user;
     struct rf_http2_stream *stream = source->ptr;
     const struct rf_rpc_reply *reply = &stream->call.reply;
@@ -86,11 +85,9 @@ static ssize_t on_read_body(nghttp2_session *nghttp2, int32_t id, uint8_t *buffe
     return (ssize_t)size;
 }
 
-static int on_send_data(nghttp2_session *nghttp2, nghttp2_frame *frame, const uint8_t *head,
-                        size_t size, nghttp2_data_source *source, void *user)
+static int on_send_data(nghttp2_session *, nghttp2_frame *, const uint8_t *head, size_t size,
+                        nghttp2_data_source *source, void *user)
 {
-    (void)nghttp2;
-    (void)frame;
     struct rf_http2_session *session = user;
     struct rf_http2_stream *stream = source->ptr;
     RF_ASSERT(RF_HTTP2_HEAD_SIZE + size <= (size_t)(session->out_end - session->out));

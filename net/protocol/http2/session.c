@@ -70,10 +70,8 @@ static void stream_free(struct rf_http2_session *session, struct rf_http2_stream
     free(stream);
 }
 
-static int on_stream_close(nghttp2_session *nghttp2, int32_t id, uint32_t code, void *user)
+static int on_stream_close(nghttp2_session *, int32_t id, uint32_t, void *user)
 {
-    (void)nghttp2;
-    (void)code;
     struct rf_http2_stream *stream = rf_http2_find(user, id);
     if (stream != nullptr) {
         stream_free(user, stream);
@@ -139,11 +137,8 @@ void rf_http2_reset(struct rf_http2_session *session, struct rf_http2_stream *st
 
 /* ---- output ---- */
 
-static ssize_t on_send(nghttp2_session *nghttp2, const uint8_t *frame, size_t size, int flags,
-                       void *user)
+static ssize_t on_send(nghttp2_session *, const uint8_t *frame, size_t size, int, void *user)
 {
-    (void)nghttp2;
-    (void)flags;
     struct rf_http2_session *session = user;
     if (!rf_http2_can_continue(session)) {
         return NGHTTP2_ERR_WOULDBLOCK;
@@ -154,9 +149,8 @@ static ssize_t on_send(nghttp2_session *nghttp2, const uint8_t *frame, size_t si
 }
 
 /* Also sees the errors that libnghttp2 answers by itself. */
-static int on_frame_send(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *user)
+static int on_frame_send(nghttp2_session *, const nghttp2_frame *frame, void *user)
 {
-    (void)nghttp2;
     if (frame->hd.type == NGHTTP2_GOAWAY && frame->goaway.error_code != NGHTTP2_NO_ERROR) {
         set_failed(user, frame->goaway.error_code);
     }

@@ -78,7 +78,7 @@ static void add_garbage(struct rf_encoder *encoder, struct rf_body *body)
     rf_list_append(&encoder->garbage, &body->link);
     encoder->garbage_size += rf_body_memory_size(body);
     if (encoder->garbage_size >= LARGE_SIZE) {
-        (void)pthread_cond_signal(&encoder->has_work);
+        pthread_cond_signal(&encoder->has_work);
     }
 }
 
@@ -188,11 +188,11 @@ static void free_garbage(struct rf_encoder *encoder)
     while ((body = first_of(&encoder->garbage)) != nullptr) {
         rf_list_remove(&encoder->garbage, &body->link);
         encoder->garbage_size -= rf_body_memory_size(body);
-        (void)pthread_mutex_unlock(&encoder->lock);
+        pthread_mutex_unlock(&encoder->lock);
         if (atomic_fetch_sub(&body->refs, 1) == 1) {
             destroy(body);
         }
-        (void)pthread_mutex_lock(&encoder->lock);
+        pthread_mutex_lock(&encoder->lock);
     }
     rf_hash_table_shrink(&encoder->table);
 }
@@ -209,13 +209,13 @@ static void evict_used_before(struct rf_encoder *encoder, uint64_t end_ns)
 
 static void wake_clients(struct rf_encoder *encoder)
 {
-    (void)pthread_mutex_lock(&encoder->clients_lock);
+    pthread_mutex_lock(&encoder->clients_lock);
     RF_LIST_EACH(client, &encoder->clients, struct rf_encoder_client, link) {
         if (client->is_waiting && !atomic_exchange(&client->has_news, true)) {
             (void)eventfd_write(client->wake_fd, 1); /* fails only if it is already signalled */
         }
     }
-    (void)pthread_mutex_unlock(&encoder->clients_lock);
+    pthread_mutex_unlock(&encoder->clients_lock);
 }
 
 /* Returns the body's last phase. The caller holds the lock, which is released meanwhile. */
@@ -231,12 +231,12 @@ static enum rf_body_phase encode(struct rf_encoder *encoder, struct lane *lane,
         body->phase = RF_BODY_ENCODING;
         const uint64_t size_max = rf_size_min(encoder->size_max, UINT32_MAX);
         struct rf_body *previous = retain_previous(encoder, body);
-        (void)pthread_mutex_unlock(&encoder->lock);
+        pthread_mutex_unlock(&encoder->lock);
         const bool is_encoded =
             rf_body_encode_after(body, previous, &view, &lane->pool, (uint32_t)size_max);
         rf_body_release(previous);
         phase = is_encoded ? RF_BODY_COMPLETE : RF_BODY_TOO_LARGE;
-        (void)pthread_mutex_lock(&encoder->lock);
+        pthread_mutex_lock(&encoder->lock);
     }
     rf_reader_leave(&lane->reader);
     return phase;
@@ -254,9 +254,9 @@ static bool admit(struct rf_encoder *encoder, struct rf_body *body)
         encoder->size += size;
         return true;
     }
-    (void)pthread_mutex_unlock(&encoder->lock);
+    pthread_mutex_unlock(&encoder->lock);
     rf_body_discard_encoding(body);
-    (void)pthread_mutex_lock(&encoder->lock);
+    pthread_mutex_lock(&encoder->lock);
     return false;
 }
 
@@ -272,9 +272,9 @@ static void serve_first(struct rf_encoder *encoder, struct lane *lane)
         rf_hash_table_remove(&encoder->table, &body->by_key);
         add_garbage(encoder, body);
     }
-    (void)pthread_mutex_unlock(&encoder->lock);
+    pthread_mutex_unlock(&encoder->lock);
     wake_clients(encoder);
-    (void)pthread_mutex_lock(&encoder->lock);
+    pthread_mutex_lock(&encoder->lock);
 }
 
 static void await_work(struct rf_encoder *encoder)
@@ -282,7 +282,7 @@ static void await_work(struct rf_encoder *encoder)
     struct timespec end;
     (void)clock_gettime(CLOCK_MONOTONIC, &end);
     end.tv_sec += RF_BODY_IDLE_MS / 1000 / 10;
-    (void)pthread_cond_timedwait(&encoder->has_work, &encoder->lock, &end);
+    pthread_cond_timedwait(&encoder->has_work, &encoder->lock, &end);
 }
 
 static void *run(void *context)
@@ -290,14 +290,14 @@ static void *run(void *context)
     struct lane *lane = context;
     struct rf_encoder *encoder = lane->encoder;
     (void)pthread_setname_np(pthread_self(), "rf-encoder"); /* cosmetic */
-    (void)pthread_mutex_lock(&encoder->lock);
+    pthread_mutex_lock(&encoder->lock);
     while (!encoder->is_stopping || lane->queue.first != nullptr) {
         if (lane->queue.first == nullptr && encoder->garbage.first == nullptr) {
             await_work(encoder);
         }
-        (void)pthread_mutex_unlock(&encoder->lock);
+        pthread_mutex_unlock(&encoder->lock);
         rf_collect_heap(); /* the other lane and the workers also free this lane's bodies */
-        (void)pthread_mutex_lock(&encoder->lock);
+        pthread_mutex_lock(&encoder->lock);
         if (lane->queue.first != nullptr) {
             serve_first(encoder, lane);
         }
@@ -307,7 +307,7 @@ static void *run(void *context)
     }
     evict_used_before(encoder, UINT64_MAX);
     free_garbage(encoder);
-    (void)pthread_mutex_unlock(&encoder->lock);
+    pthread_mutex_unlock(&encoder->lock);
     return nullptr;
 }
 
@@ -341,8 +341,8 @@ int rf_encoder_start(struct rf_publisher *publisher, uint64_t instance, uint64_t
     encoder->hash_seed = rf_random_seed();
     encoder->size_max = size_max;
     rf_cond_init(&encoder->has_work);
-    (void)pthread_mutex_init(&encoder->lock, nullptr);
-    (void)pthread_mutex_init(&encoder->clients_lock, nullptr);
+    pthread_mutex_init(&encoder->lock, nullptr);
+    pthread_mutex_init(&encoder->clients_lock, nullptr);
     int code = 0;
     for (size_t i = 0; code >= 0 && i < LANES_COUNT; i++) {
         code = start_lane(encoder, &encoder->lanes[i], publisher);
@@ -361,17 +361,17 @@ void rf_encoder_free(struct rf_encoder *encoder)
         return;
     }
     RF_ASSERT(encoder->clients.first == nullptr);
-    (void)pthread_mutex_lock(&encoder->lock);
+    pthread_mutex_lock(&encoder->lock);
     encoder->is_stopping = true;
-    (void)pthread_mutex_unlock(&encoder->lock);
-    (void)pthread_cond_broadcast(&encoder->has_work);
+    pthread_mutex_unlock(&encoder->lock);
+    pthread_cond_broadcast(&encoder->has_work);
     for (size_t i = 0; i < LANES_COUNT; i++) {
         join_lane(&encoder->lanes[i]);
     }
     rf_hash_table_fini(&encoder->table);
-    (void)pthread_cond_destroy(&encoder->has_work);
-    (void)pthread_mutex_destroy(&encoder->lock);
-    (void)pthread_mutex_destroy(&encoder->clients_lock);
+    pthread_cond_destroy(&encoder->has_work);
+    pthread_mutex_destroy(&encoder->lock);
+    pthread_mutex_destroy(&encoder->clients_lock);
     free(encoder);
 }
 
@@ -381,16 +381,16 @@ void rf_encoder_add_client(struct rf_encoder *encoder, struct rf_encoder_client 
                            int wake_fd)
 {
     *client = (struct rf_encoder_client){.encoder = encoder, .wake_fd = wake_fd};
-    (void)pthread_mutex_lock(&encoder->clients_lock);
+    pthread_mutex_lock(&encoder->clients_lock);
     rf_list_append(&encoder->clients, &client->link);
-    (void)pthread_mutex_unlock(&encoder->clients_lock);
+    pthread_mutex_unlock(&encoder->clients_lock);
 }
 
 void rf_encoder_remove_client(struct rf_encoder_client *client)
 {
-    (void)pthread_mutex_lock(&client->encoder->clients_lock);
+    pthread_mutex_lock(&client->encoder->clients_lock);
     rf_list_remove(&client->encoder->clients, &client->link);
-    (void)pthread_mutex_unlock(&client->encoder->clients_lock);
+    pthread_mutex_unlock(&client->encoder->clients_lock);
 }
 
 /* Gives a reference to `wait`. The caller holds the lock. */
@@ -415,13 +415,13 @@ static bool share(const struct rf_service_context *context, const struct rf_body
                   struct rf_body_wait *wait)
 {
     struct rf_encoder *encoder = context->encoder->encoder;
-    (void)pthread_mutex_lock(&encoder->lock);
+    pthread_mutex_lock(&encoder->lock);
     struct rf_body *body = find(encoder, key);
     if (body != nullptr) {
         body->refs++;
         hand_out(context, body, wait);
     }
-    (void)pthread_mutex_unlock(&encoder->lock);
+    pthread_mutex_unlock(&encoder->lock);
     return body != nullptr;
 }
 
@@ -437,7 +437,7 @@ static void submit(const struct rf_service_context *context, struct rf_body *bod
                    struct rf_body_wait *wait)
 {
     struct rf_encoder *encoder = context->encoder->encoder;
-    (void)pthread_mutex_lock(&encoder->lock);
+    pthread_mutex_lock(&encoder->lock);
     /* Another worker may have been faster. */
     struct rf_body *other = is_encoded ? nullptr : find(encoder, body);
     if (other != nullptr) {
@@ -451,9 +451,9 @@ static void submit(const struct rf_service_context *context, struct rf_body *bod
         }
         hand_out(context, body, wait);
     }
-    (void)pthread_mutex_unlock(&encoder->lock);
+    pthread_mutex_unlock(&encoder->lock);
     if (!is_encoded) {
-        (void)pthread_cond_broadcast(&encoder->has_work);
+        pthread_cond_broadcast(&encoder->has_work);
     }
 }
 
@@ -544,7 +544,7 @@ void rf_body_release(struct rf_body *body)
         return;
     }
     body->refs = 1;
-    (void)pthread_mutex_lock(&encoder->lock);
+    pthread_mutex_lock(&encoder->lock);
     add_garbage(encoder, body);
-    (void)pthread_mutex_unlock(&encoder->lock);
+    pthread_mutex_unlock(&encoder->lock);
 }

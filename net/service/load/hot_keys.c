@@ -39,14 +39,14 @@ struct rf_hot_keys {
 struct rf_hot_keys *rf_hot_keys_new(void)
 {
     struct rf_hot_keys *hot = rf_alloc(sizeof(*hot));
-    (void)pthread_mutex_init(&hot->lock, nullptr); /* cannot fail without attributes */
+    pthread_mutex_init(&hot->lock, nullptr); /* cannot fail without attributes */
     hot->seed = rf_random_seed();
     return hot;
 }
 
 void rf_hot_keys_free(struct rf_hot_keys *hot)
 {
-    (void)pthread_mutex_destroy(&hot->lock);
+    pthread_mutex_destroy(&hot->lock);
     free(hot->texts);
     free(hot);
 }
@@ -58,9 +58,9 @@ void rf_hot_keys_keep_texts(struct rf_hot_keys *hot)
 
 void rf_hot_keys_set_secret(struct rf_hot_keys *hot, struct rf_secret secret)
 {
-    (void)pthread_mutex_lock(&hot->lock);
+    pthread_mutex_lock(&hot->lock);
     hot->secret = secret;
-    (void)pthread_mutex_unlock(&hot->lock);
+    pthread_mutex_unlock(&hot->lock);
 }
 
 /* ---- counting ---- */
@@ -142,7 +142,7 @@ static void add_sample(struct rf_hot_keys *hot, const struct rf_group *group, st
     if (hot->texts != nullptr && counter != nullptr && counter->samples_count == SAMPLES_MIN) {
         copy_text(hot->texts[counter - hot->keys], key);
     }
-    (void)pthread_mutex_unlock(&hot->lock);
+    pthread_mutex_unlock(&hot->lock);
 }
 
 /* The number of lookups for which the next sample stands. It is a random one of them. */
@@ -200,7 +200,7 @@ static void set_hash(struct rf_hot_key *key, const struct rf_group *group, struc
     memcpy(message + 8, group->name, group->name_size);
     (void)HMAC(EVP_sha256(), secret.bytes, sizeof(secret.bytes), message, 8 + group->name_size,
                code, nullptr);
-    (void)snprintf(key->hash, sizeof(key->hash), "%016" PRIx64, rf_load_le64(code));
+    snprintf(key->hash, sizeof(key->hash), "%016" PRIx64, rf_load_le64(code));
 }
 
 void rf_hot_keys_list(struct rf_hot_keys *hot, const struct rf_group *group, uint64_t now_ns,
@@ -211,7 +211,7 @@ void rf_hot_keys_list(struct rf_hot_keys *hot, const struct rf_group *group, uin
         return;
     }
     const struct counter *top[RF_HOT_KEYS_MAX + 1];
-    (void)pthread_mutex_lock(&hot->lock);
+    pthread_mutex_lock(&hot->lock);
     decay(hot, now_ns);
     const double total = find_top(hot, hash_group(hot, group), top, &ret_list->count);
     for (size_t i = 0; i < ret_list->count; i++) {
@@ -222,7 +222,7 @@ void rf_hot_keys_list(struct rf_hot_keys *hot, const struct rf_group *group, uin
         }
     }
     const struct rf_secret secret = hot->secret;
-    (void)pthread_mutex_unlock(&hot->lock);
+    pthread_mutex_unlock(&hot->lock);
     ret_list->rate = total / MEAN_AGE_S;
     ret_list->has_texts = hot->texts != nullptr;
     for (size_t i = 0; i < ret_list->count; i++) {

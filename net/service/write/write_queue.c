@@ -58,7 +58,7 @@ struct rf_write_inbox *rf_write_inbox_new(int wake_fd)
 {
     struct rf_write_inbox *inbox = rf_alloc(sizeof(*inbox));
     atomic_init(&inbox->refs, 1);
-    (void)pthread_mutex_init(&inbox->lock, nullptr); /* cannot fail without attributes */
+    pthread_mutex_init(&inbox->lock, nullptr); /* cannot fail without attributes */
     inbox->wake_fd = wake_fd;
     return inbox;
 }
@@ -66,7 +66,7 @@ struct rf_write_inbox *rf_write_inbox_new(int wake_fd)
 static void inbox_unref(struct rf_write_inbox *inbox)
 {
     if (atomic_fetch_sub(&inbox->refs, 1) == 1) {
-        (void)pthread_mutex_destroy(&inbox->lock);
+        pthread_mutex_destroy(&inbox->lock);
         free(inbox);
     }
 }
@@ -81,9 +81,9 @@ void rf_write_inbox_take(struct rf_write_inbox *inbox, struct rf_list *writes)
 
 void rf_write_inbox_close(struct rf_write_inbox *inbox)
 {
-    (void)pthread_mutex_lock(&inbox->lock);
+    pthread_mutex_lock(&inbox->lock);
     inbox->is_closed = true;
-    (void)pthread_mutex_unlock(&inbox->lock);
+    pthread_mutex_unlock(&inbox->lock);
     for (struct rf_pending_write *pending = pop_all(&inbox->newest); pending != nullptr;) {
         struct rf_pending_write *later = pending->earlier;
         rf_pending_write_free(pending);
@@ -161,13 +161,13 @@ void rf_pending_write_complete(struct rf_pending_write *pending)
         rf_pending_write_free(pending);
         return;
     }
-    (void)pthread_mutex_lock(&inbox->lock);
+    pthread_mutex_lock(&inbox->lock);
     if (inbox->is_closed) {
         rf_pending_write_free(pending);
     } else {
         push(&inbox->newest, pending, inbox->wake_fd);
     }
-    (void)pthread_mutex_unlock(&inbox->lock);
+    pthread_mutex_unlock(&inbox->lock);
     inbox_unref(inbox);
 }
 

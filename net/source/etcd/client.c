@@ -329,8 +329,8 @@ static bool open_transfer(struct rf_etcd_call *call)
 {
     const struct rf_etcd_client *client = call->client;
     char url[URL_SIZE];
-    (void)snprintf(url, sizeof(url), "%s/etcdserverpb.%s", url_of(client, call->endpoint),
-                   call->method->path);
+    snprintf(url, sizeof(url), "%s/etcdserverpb.%s", url_of(client, call->endpoint),
+             call->method->path);
     const bool is_tls = strncmp(url, "https:", strlen("https:")) == 0;
     const long is_fresh = call->method->is_stream || call->needs_connection;
     call->needs_connection = false;
@@ -530,8 +530,7 @@ static void fail_by_status(struct rf_etcd_call *call)
     struct rf_etcd_client *client = call->client;
     const int code = code_of_status(call);
     if (call->status_text[0] == '\0') {
-        (void)snprintf(call->status_text, sizeof(call->status_text), "gRPC status %d",
-                       call->status);
+        snprintf(call->status_text, sizeof(call->status_text), "gRPC status %d", call->status);
     }
     if (code == RF_EAUTH && client->options->user != nullptr &&
         call->method != &methods[RF_ETCD_AUTHENTICATE]) {
@@ -555,8 +554,8 @@ static void fail_by_result(struct rf_etcd_call *call)
 {
     char text[CURL_ERROR_SIZE]; /* a copy, because failing the call closes its transfer */
     const char *details = call->transfer.error;
-    (void)snprintf(text, sizeof(text), "%s",
-                   details[0] != '\0' ? details : rf_curl.easy_strerror(call->transfer.result));
+    snprintf(text, sizeof(text), "%s",
+             details[0] != '\0' ? details : rf_curl.easy_strerror(call->transfer.result));
     switch (call->transfer.result) {
     case CURLE_OK:
         fail_endpoint(call, RF_EUNAVAILABLE, "the response has no gRPC status; is this etcd?");
@@ -602,8 +601,8 @@ static bool deliver_response(struct rf_etcd_call *call)
 static void fail_by_deadline(struct rf_etcd_call *call)
 {
     char text[64];
-    (void)snprintf(text, sizeof(text), "no response within %llu ms",
-                   (unsigned long long)call->timeout_ms);
+    snprintf(text, sizeof(text), "no response within %llu ms",
+             (unsigned long long)call->timeout_ms);
     /* The endpoint is not at fault if the call spent most of its time waiting to be sent. */
     const bool had_time =
         call->state == RUNNING && call->sent_ns + call->timeout_ms * RF_MS / 2 <= call->deadline_ns;

@@ -66,9 +66,9 @@ static void restart(struct rf_etcd_follower *follower, const struct rf_error *fa
                                       BACKOFF_MS_MAX * RF_MS, &follower->random);
     char text[RF_EXTERNAL_TEXT_SIZE];
     const bool is_denied = failure->code == RF_EDENIED;
-    (void)snprintf(text, sizeof(text), "%s%s%s; %s", failure->text, is_denied ? " for " : "",
-                   is_denied ? RF_QUOTED(follower->prefix) : "",
-                   rf_etcd_options_remedy(follower->config.options, failure->code));
+    snprintf(text, sizeof(text), "%s%s%s; %s", failure->text, is_denied ? " for " : "",
+             is_denied ? RF_QUOTED(follower->prefix) : "",
+             rf_etcd_options_remedy(follower->config.options, failure->code));
     rf_mirror_fail(follower->config.mirror, text);
 }
 
@@ -76,9 +76,8 @@ void rf_etcd_follower_skip(const struct rf_etcd_follower *follower, struct rf_sl
                            const char *reason)
 {
     char text[RF_ETCD_KEY_SIZE];
-    (void)snprintf(text, sizeof(text), "%.*s",
-                   (int)(key.size < sizeof(text) ? key.size : sizeof(text)),
-                   key.size > 0 ? (const char *)key.data : "");
+    snprintf(text, sizeof(text), "%.*s", (int)(key.size < sizeof(text) ? key.size : sizeof(text)),
+             key.size > 0 ? (const char *)key.data : "");
     rf_mirror_skip(follower->config.mirror, follower->prefix, text, reason);
 }
 
@@ -121,9 +120,9 @@ static int describe_cancel(const Etcd__WatchResponse *response, struct rf_error 
     char reason[RF_ERROR_TEXT_SIZE / 2] = "its revision is compacted";
     if (response->cancel_reason.len > 0) {
         const size_t size = response->cancel_reason.len;
-        (void)snprintf(reason, sizeof(reason), "%.*s",
-                       (int)(size < sizeof(reason) ? size : sizeof(reason)),
-                       response->cancel_reason.data);
+        snprintf(reason, sizeof(reason), "%.*s",
+                 (int)(size < sizeof(reason) ? size : sizeof(reason)),
+                 response->cancel_reason.data);
         rf_text_clean(reason);
     }
     return rf_error_set(err, RF_EUNAVAILABLE, "the watch was canceled: %s", reason);
@@ -345,9 +344,8 @@ void rf_etcd_follower_init(struct rf_etcd_follower *follower,
         .progress_ns = UINT64_MAX,
         .random = {rf_random_seed()},
     };
-    (void)snprintf(follower->prefix, sizeof(follower->prefix),
-                   config->import != nullptr ? "%s" : "%s/",
-                   config->import != nullptr ? config->import->prefix : config->options->prefix);
+    snprintf(follower->prefix, sizeof(follower->prefix), config->import != nullptr ? "%s" : "%s/",
+             config->import != nullptr ? config->import->prefix : config->options->prefix);
 }
 
 uint64_t rf_etcd_follower_run(struct rf_etcd_follower *follower, uint64_t now_ns)

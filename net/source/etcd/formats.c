@@ -47,8 +47,8 @@ int rf_etcd_import_parse(const char *text, struct rf_etcd_import *ret_import, st
         const size_t size = strlen(prefix);
         if (rf_slice_equal_text(name, formats[i].name) && size <= RF_ETCD_PREFIX_SIZE_MAX) {
             ret_import->formats = 1U << i;
-            (void)snprintf(ret_import->prefix, sizeof(ret_import->prefix), "%s%s", prefix,
-                           size == 0 || prefix[size - 1] == '/' ? "" : "/");
+            snprintf(ret_import->prefix, sizeof(ret_import->prefix), "%s%s", prefix,
+                     size == 0 || prefix[size - 1] == '/' ? "" : "/");
             return 0;
         }
     }

@@ -71,9 +71,8 @@ static struct group *touch_group(struct source *source, const char *name)
     return group;
 }
 
-static int on_committed(void *context, const struct rf_etcd_group *group, int64_t revision)
+static int on_committed(void *context, const struct rf_etcd_group *group, int64_t)
 {
-    (void)revision;
     return touch_group(((struct prefix *)context)->source, group->name) != nullptr ? 0 : -ENOMEM;
 }
 

@@ -331,7 +331,7 @@ static json_t *format_member(const struct rf_member *member, json_t *ours)
     struct rf_meta_pair pair;
     for (const char *at = member->meta; rf_meta_next(&at, &pair);) {
         char key[RF_META_BYTES_MAX + 1];
-        (void)snprintf(key, sizeof(key), "%.*s", (int)pair.key.size, pair.key.data);
+        snprintf(key, sizeof(key), "%.*s", (int)pair.key.size, pair.key.data);
         json_t *text = json_stringn((const char *)pair.value.data, pair.value.size);
         is_complete &= (strcmp(key, OURS) == 0 ? json_object_set_new(ours, SHADOWED, text)
                                                : json_object_set_new(metadata, key, text)) == 0;
@@ -373,7 +373,7 @@ static const char *parse_meta(json_t *metadata, char buffer[RF_META_TEXT_SIZE])
         if (json_is_boolean(json)) {
             text = json_is_true(json) ? "true" : "false";
         } else if (json_is_number(json)) {
-            (void)snprintf(numbers[count], sizeof(numbers[0]), "%.16g", json_number_value(json));
+            snprintf(numbers[count], sizeof(numbers[0]), "%.16g", json_number_value(json));
             text = numbers[count];
         }
         const struct rf_meta_pair pair = {rf_slice_text(key), rf_slice_text(text)};
@@ -425,8 +425,8 @@ static int parse_member(const char *addr, json_t *metadata, enum rf_etcd_kind ki
 static bool format_seal(json_t *object, const struct rf_etcd_seal *seal)
 {
     char digest[DIGEST_TEXT_SIZE];
-    (void)snprintf(digest, sizeof(digest), "%016" PRIx64 "%016" PRIx64,
-                   (uint64_t)(seal->digest >> 64), (uint64_t)seal->digest);
+    snprintf(digest, sizeof(digest), "%016" PRIx64 "%016" PRIx64, (uint64_t)(seal->digest >> 64),
+             (uint64_t)seal->digest);
     return set_text(object, "digest", digest) &&
            set_text(object, "placement", RF_PLACEMENT_SPEC_TEXT(seal->placement));
 }

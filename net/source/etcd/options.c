@@ -36,8 +36,7 @@ static int parse_url(char *url, char **ret_endpoint, struct rf_error *err)
     }
     char text[RF_HOST_PORT_TEXT_SIZE];
     char endpoint[sizeof("https://") + sizeof(text)];
-    (void)snprintf(endpoint, sizeof(endpoint), "%s%s", scheme,
-                   rf_host_port_format(&host_port, text));
+    snprintf(endpoint, sizeof(endpoint), "%s%s", scheme, rf_host_port_format(&host_port, text));
     *ret_endpoint = rf_strdup(endpoint);
     return 0;
 }

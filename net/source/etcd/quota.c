@@ -12,9 +12,8 @@ bool rf_etcd_quota_is_full(const struct rf_etcd_quota *quota)
     return rf_etcd_client_quota_refusals(quota->client) > quota->cleared_count;
 }
 
-static void on_probed(void *context, const void *response, const struct rf_error *failure)
+static void on_probed(void *context, const void *, const struct rf_error *failure)
 {
-    (void)response;
     struct rf_etcd_quota *quota = context;
     quota->probe_ns = rf_clock_ns() + PROBE_INTERVAL_MS * RF_MS;
     /* A user that may not write would otherwise report a full database forever. */

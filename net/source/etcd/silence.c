@@ -35,7 +35,7 @@ static void draw(struct rf_etcd_sample *sample, const struct rf_etcd_keys *keys,
         }
         struct rf_etcd_sampled *sampled = &sample->leases[sample->count++];
         sampled->lease = entry->lease;
-        (void)snprintf(sampled->addr, sizeof(sampled->addr), "%s", entry->value->lease.member.addr);
+        snprintf(sampled->addr, sizeof(sampled->addr), "%s", entry->value->lease.member.addr);
     }
 }
 
@@ -74,7 +74,7 @@ static void sample_cluster(struct rf_etcd_silence_detector *detector)
 static void sample_group(struct rf_etcd_silence_detector *detector, const struct rf_etcd_hold *hold)
 {
     struct rf_etcd_sample *sample = memset(&detector->sample, 0, sizeof(*sample));
-    (void)snprintf(detector->group, sizeof(detector->group), "%s", hold->group);
+    snprintf(detector->group, sizeof(detector->group), "%s", hold->group);
     add_missing(sample, hold);
     sample->leases_count = hold->keys.ours_count;
     draw(sample, &hold->keys, 0);

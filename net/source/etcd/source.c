@@ -145,9 +145,8 @@ static const struct rf_etcd_hold *find_hold(struct rf_etcd_source *source, const
 /* Handles the result of a seal write. It does not matter whether this registry or another one wrote
  * the seal first, so the response is ignored. The watch on etcd delivers the seal in either
  * case. */
-static void on_sealed(void *context, const void *response, const struct rf_error *failure)
+static void on_sealed(void *context, const void *, const struct rf_error *failure)
 {
-    (void)response;
     struct rf_etcd_source *source = context;
     source->seals_under_way--;
     if (failure == nullptr) {

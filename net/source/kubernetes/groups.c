@@ -61,7 +61,7 @@ rf_kubernetes_groups_find_service(const struct rf_kubernetes_groups *groups, con
         return nullptr;
     }
     char key[3 * RF_NAME_SIZE_MAX];
-    (void)snprintf(key, sizeof(key), RF_KUBERNETES_SERVICE_KEY, namespace, name);
+    snprintf(key, sizeof(key), RF_KUBERNETES_SERVICE_KEY, namespace, name);
     const struct rf_endpoint_slice *service = find_slice(groups, RF_KUBERNETES_SERVICES, key);
     return service != nullptr && service->problem == nullptr ? service : nullptr;
 }

@@ -53,7 +53,7 @@ static int set_url(struct rf_kubernetes_options *options, const char *url, struc
     }
     const char *rest = url + strlen(has_tls ? "https://" : "http://");
     char authority[RF_KUBERNETES_URL_SIZE];
-    (void)snprintf(authority, sizeof(authority), "%.*s", (int)strcspn(rest, "/"), rest);
+    snprintf(authority, sizeof(authority), "%.*s", (int)strcspn(rest, "/"), rest);
     struct rf_host_port server;
     const int code = rf_host_port_parse(authority, has_tls ? HTTPS_PORT : HTTP_PORT, &server, err);
     if (code < 0) {
@@ -75,7 +75,7 @@ static int set_url(struct rf_kubernetes_options *options, const char *url, struc
     while (url[size - 1] == '/') {
         size--;
     }
-    (void)snprintf(options->url, sizeof(options->url), "%.*s", (int)size, url);
+    snprintf(options->url, sizeof(options->url), "%.*s", (int)size, url);
     return 0;
 }
 
@@ -94,8 +94,7 @@ static int set_in_cluster(struct rf_kubernetes_options *options, struct rf_error
     options->ca_file = options->ca_file != nullptr ? options->ca_file : ACCOUNT_DIR "ca.crt";
     options->is_ipv6 = strchr(host, ':') != nullptr;
     char url[RF_KUBERNETES_URL_SIZE + 1];
-    (void)snprintf(url, sizeof(url), options->is_ipv6 ? "https://[%s]:%s" : "https://%s:%s", host,
-                   port);
+    snprintf(url, sizeof(url), options->is_ipv6 ? "https://[%s]:%s" : "https://%s:%s", host, port);
     return set_url(options, url, err);
 }
 

@@ -154,14 +154,14 @@ static void format_request(const struct rf_reflector *reflector, enum rf_reflect
     char *rest = request->path + used;
     const size_t size = sizeof(request->path) - used;
     if (which == RF_REFLECTOR_PROBE) {
-        (void)snprintf(rest, size, "limit=1");
+        snprintf(rest, size, "limit=1");
     } else if (channel->is_watching) {
-        (void)snprintf(rest, size,
-                       "watch=true&allowWatchBookmarks=true&timeoutSeconds=%d&resourceVersion=%llu",
-                       WATCH_S, (unsigned long long)channel->version);
+        snprintf(rest, size,
+                 "watch=true&allowWatchBookmarks=true&timeoutSeconds=%d&resourceVersion=%llu",
+                 WATCH_S, (unsigned long long)channel->version);
     } else {
-        (void)snprintf(rest, size, "limit=%d%s%s", PAGE_ITEMS,
-                       channel->pages_count > 0 ? "&continue=" : "", channel->next_page);
+        snprintf(rest, size, "limit=%d%s%s", PAGE_ITEMS,
+                 channel->pages_count > 0 ? "&continue=" : "", channel->next_page);
     }
     request->timeout_ms = which == RF_REFLECTOR_PROBE ? PROBE_TIMEOUT_MS : DATA_TIMEOUT_MS;
 }
@@ -389,8 +389,8 @@ static int read_continue(struct channel *channel, const json_t *page, struct rf_
     }
     channel->next_page[0] = '\0';
     for (size_t i = 0; i < size; i++) {
-        (void)snprintf(&channel->next_page[3 * i], sizeof("%00"), "%%%02X",
-                       (unsigned char)json_string_value(token)[i]);
+        snprintf(&channel->next_page[3 * i], sizeof("%00"), "%%%02X",
+                 (unsigned char)json_string_value(token)[i]);
     }
     return 0;
 }

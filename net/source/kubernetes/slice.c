@@ -142,10 +142,10 @@ static void report_unknown_label(struct draft *draft, const json_t *labels)
     json_object_foreach((json_t *)labels, name, value)
     {
         if (is_unknown_label(name)) {
-            (void)snprintf(draft->problem, sizeof(draft->problem),
-                           "the label %s is ignored: expected group, port, weight, placement or "
-                           "keep-unready after regfast/",
-                           RF_QUOTED(name));
+            snprintf(draft->problem, sizeof(draft->problem),
+                     "the label %s is ignored: expected group, port, weight, placement or "
+                     "keep-unready after regfast/",
+                     RF_QUOTED(name));
             skip(draft, draft->problem);
             return;
         }
@@ -217,7 +217,7 @@ static void read_head(struct draft *draft, const json_t *object, const json_t *l
         skip(draft, "its resourceVersion, addressType, endpoints or ports are malformed");
         return;
     }
-    (void)snprintf(draft->group, sizeof(draft->group), "%s.%s", group, namespace);
+    snprintf(draft->group, sizeof(draft->group), "%s.%s", group, namespace);
     head->group = draft->group;
     if (is_service) {
         read_service(head, json_object_get(object, "spec"));
@@ -400,8 +400,8 @@ int rf_endpoint_slice_new(struct rf_kubernetes_context *context, enum rf_kuberne
     struct rf_endpoint_slice head = {
         .kind = kind, .group = "", .service = owner != nullptr ? owner : ""};
     struct draft draft = {.context = context, .head = &head};
-    (void)snprintf(draft.key, sizeof(draft.key), is_service ? RF_KUBERNETES_SERVICE_KEY : "%s/%s",
-                   found, name);
+    snprintf(draft.key, sizeof(draft.key), is_service ? RF_KUBERNETES_SERVICE_KEY : "%s/%s", found,
+             name);
     head.key = draft.key;
 
     char *own = is_service ? json_dumps(labels, JSON_COMPACT) : nullptr;

@@ -103,7 +103,7 @@ static int start_transfer(struct rf_kubernetes_source *source, struct transfer *
         return code;
     }
     char url[sizeof(options->url) + sizeof(request->path)];
-    (void)snprintf(url, sizeof(url), "%s%s", options->url, request->path);
+    snprintf(url, sizeof(url), "%s%s", options->url, request->path);
     const struct rf_transfer_config config = {.url = url,
                                               .headers = {"Accept: application/json"},
                                               .token = (const char *)token.data,

@@ -256,7 +256,7 @@ static bool list_changes(struct rf_unsaved_list *list, const struct rf_catalog *
 
 void rf_ring_snapshot_add(struct rf_ring_snapshot *snapshot, const struct rf_catalog_diff *diff)
 {
-    (void)pthread_mutex_lock(&snapshot->lock);
+    pthread_mutex_lock(&snapshot->lock);
     snapshot->needs_all |= diff->is_lost;
     for (size_t i = 0; !snapshot->needs_all && i < diff->groups_count; i++) {
         snapshot->needs_all = !list_changes(&snapshot->queue, diff->after, &diff->groups[i]) ||
@@ -268,7 +268,7 @@ void rf_ring_snapshot_add(struct rf_ring_snapshot *snapshot, const struct rf_cat
     if (snapshot->needs_all || snapshot->queue.count > 0) {
         rf_log_file_wake(snapshot->file);
     }
-    (void)pthread_mutex_unlock(&snapshot->lock);
+    pthread_mutex_unlock(&snapshot->lock);
 }
 
 /* Lists all members of the published catalog, and sets *ret_version to its version. They are
@@ -377,9 +377,9 @@ static bool begin_replacement(struct rf_ring_snapshot *snapshot, struct rf_unsav
         return true;
     }
     clear(list);
-    (void)pthread_mutex_lock(&snapshot->lock);
+    pthread_mutex_lock(&snapshot->lock);
     snapshot->needs_all = true;
-    (void)pthread_mutex_unlock(&snapshot->lock);
+    pthread_mutex_unlock(&snapshot->lock);
     return false;
 }
 
@@ -395,12 +395,12 @@ static void encode(void *context, uint64_t *version, struct rf_log_output *out)
     const uint64_t now_ms = rf_clock_wall_ns() / RF_MS;
     struct rf_lease_settings settings;
     out->is_all |= read_settings(snapshot, &settings);
-    (void)pthread_mutex_lock(&snapshot->lock);
+    pthread_mutex_lock(&snapshot->lock);
     struct rf_unsaved_list list = snapshot->queue;
     snapshot->queue = (struct rf_unsaved_list){};
     out->is_all |= snapshot->needs_all;
     snapshot->needs_all = false;
-    (void)pthread_mutex_unlock(&snapshot->lock);
+    pthread_mutex_unlock(&snapshot->lock);
     if (out->is_all && !begin_replacement(snapshot, &list, version)) {
         out->is_skipped = true;
         return;
@@ -441,7 +441,7 @@ int rf_ring_snapshot_open(struct rf_ring_snapshot *snapshot, struct rf_lease_sha
     snapshot->shared = shared;
     snapshot->needs_all = true;
     snapshot->loaded = &state;
-    (void)pthread_mutex_init(&snapshot->lock, nullptr); /* cannot fail without attributes */
+    pthread_mutex_init(&snapshot->lock, nullptr); /* cannot fail without attributes */
     struct rf_leases_config restored = *config;
     struct stat status = {};
     const bool has_file = dir_fd >= 0 && fstatat(dir_fd, FILE_NAME, &status, 0) == 0;
@@ -481,10 +481,10 @@ void rf_ring_snapshot_close(struct rf_ring_snapshot *snapshot)
     if (file == nullptr) {
         return;
     }
-    (void)pthread_mutex_lock(&snapshot->lock);
+    pthread_mutex_lock(&snapshot->lock);
     snapshot->file = nullptr;
     snapshot->needs_all = true;
     clear(&snapshot->queue);
-    (void)pthread_mutex_unlock(&snapshot->lock);
+    pthread_mutex_unlock(&snapshot->lock);
     rf_log_file_close(file);
 }

@@ -246,12 +246,10 @@ static void changed(struct rf_source *interface, const struct rf_catalog_diff *d
     rf_ring_snapshot_add(&self_of(interface)->snapshot, diff);
 }
 
-static uint64_t published(struct rf_source *interface, const struct rf_catalog *catalog,
-                          bool is_complete)
+static uint64_t published(struct rf_source *interface, const struct rf_catalog *catalog, bool)
 {
     struct rf_lease_source *self = self_of(interface);
     const uint64_t now_ns = rf_clock_ns();
-    (void)is_complete;
     struct rf_leases *leases = rf_lease_lock(&self->shared);
     rf_leases_set_digest(leases, catalog->digest);
     rf_lease_marks_tick(&self->marks, catalog);
@@ -276,8 +274,8 @@ static uint64_t published(struct rf_source *interface, const struct rf_catalog *
 static void add_registry(struct rf_registry_digests *digests, const struct rf_member *member)
 {
     struct rf_registry_digest *item = &digests->items[digests->count++];
-    (void)snprintf(item->id, sizeof(item->id), "%s", member->id);
-    (void)snprintf(item->addr, sizeof(item->addr), "%s", member->addr);
+    snprintf(item->id, sizeof(item->id), "%s", member->id);
+    snprintf(item->addr, sizeof(item->addr), "%s", member->addr);
 }
 
 /* Collects the catalog digest of each registry, starting with this registry. Failed registries are
@@ -450,7 +448,7 @@ int rf_lease_source_new(const struct rf_lease_source_config *config,
     struct rf_lease_source *self =
         RF_MUST(aligned_alloc(alignof(struct rf_lease_source), sizeof(*self)));
     memset(self, 0, sizeof(*self));
-    (void)pthread_mutex_init(&self->shared.mutex, nullptr); /* cannot fail with no attributes */
+    pthread_mutex_init(&self->shared.mutex, nullptr); /* cannot fail with no attributes */
     self->config = *config;
     self->shared.catalogs = config->catalogs;
     self->shared.log = config->log;
@@ -527,6 +525,6 @@ void rf_lease_source_free(struct rf_lease_source *source)
     for (size_t i = 0; i < RF_LEASE_THREADS_COUNT; i++) {
         rf_loop_close(&source->shared.loops[i]);
     }
-    (void)pthread_mutex_destroy(&source->shared.mutex);
+    pthread_mutex_destroy(&source->shared.mutex);
     free(source);
 }

@@ -9,9 +9,8 @@
 #include "net/source/driver.h"
 #include "net/source/mirror.h"
 
-static unsigned count_fds(const void *options)
+static unsigned count_fds(const void *)
 {
-    (void)options;
     return 4;
 }
 

@@ -193,7 +193,7 @@ void rf_sim_use_codec(struct rf_sim *sim, bool is_encrypted)
 static size_t default_meta(const struct rf_sim_node *node, uint8_t meta[RF_META_SIZE_MAX])
 {
     char addr[32];
-    (void)snprintf(addr, sizeof(addr), "10.0.%u.%u:80", node->address.ip[2], node->address.ip[3]);
+    snprintf(addr, sizeof(addr), "10.0.%u.%u:80", node->address.ip[2], node->address.ip[3]);
     const char *group = node->is_registry ? "registry-group" : "web";
     struct rf_tag tags[] = {{rf_slice_text("group"), rf_slice_text(group)},
                             {rf_slice_text("addr"), rf_slice_text(addr)},
@@ -221,11 +221,11 @@ void rf_sim_start_node(struct rf_sim *sim, size_t index, const char *name)
     int code = rf_serf_new(&config, rf_random_next(&sim->random), rf_sim_local_ns(sim, node),
                            &node->serf, &err);
     if (code != 0) {
-        (void)fprintf(stderr, "start of %s: %s\n", name, err.text);
+        fprintf(stderr, "start of %s: %s\n", name, err.text);
     }
     RF_ASSERT(code == 0);
     if (name != node->name) {
-        (void)snprintf(node->name, sizeof(node->name), "%s", name);
+        snprintf(node->name, sizeof(node->name), "%s", name);
     }
     if (node->is_registry) {
         rf_serf_set_isolation(node->serf, rf_sim_local_ns(sim, node),
@@ -266,7 +266,7 @@ void rf_sim_start(struct rf_sim *sim, size_t count)
                 .ip = {10, 0, (uint8_t)(index / 256), (uint8_t)index}, .ip_size = 4, .port = 7946}};
         rf_sim_tick_add(sim, (uint32_t)index);
         char name[RF_SIM_NAME_SIZE];
-        (void)snprintf(name, sizeof(name), "node-%zu", index);
+        snprintf(name, sizeof(name), "node-%zu", index);
         rf_sim_start_node(sim, index, name);
     }
 }

@@ -95,9 +95,9 @@ static struct rf_sim_process *subject_of(const struct rf_sim *sim, const struct 
 static void violated(const struct rf_sim *sim, const struct rf_sim_node *registry, const char *name,
                      const char *what, uint64_t since_ns)
 {
-    (void)fprintf(stderr, "seed %llu, at %.3f s: %s %s %s, %.3f s ago\n",
-                  (unsigned long long)sim->seed, (double)sim->now_ns / RF_SIM_S, registry->name,
-                  what, name, (double)(sim->now_ns - since_ns) / RF_SIM_S);
+    fprintf(stderr, "seed %llu, at %.3f s: %s %s %s, %.3f s ago\n", (unsigned long long)sim->seed,
+            (double)sim->now_ns / RF_SIM_S, registry->name, what, name,
+            (double)(sim->now_ns - since_ns) / RF_SIM_S);
     RF_ASSERT(!"a registry's report contradicts the running processes");
 }
 

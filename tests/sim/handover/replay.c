@@ -34,9 +34,8 @@ static size_t memory_waits_count;
 
 /* The rules sleep only after a failed allocation. In a replay, that takes no time. */
 void __wrap_rf_clock_sleep(uint64_t ns);
-void __wrap_rf_clock_sleep(uint64_t ns)
+void __wrap_rf_clock_sleep(uint64_t)
 {
-    (void)ns;
     memory_waits_count++;
 }
 
@@ -94,7 +93,7 @@ static void replay_call(struct replay *replay)
 static void check_total(const struct replay *replay)
 {
     char total[32];
-    (void)snprintf(total, sizeof(total), "total %zu", replay->calls_count);
+    snprintf(total, sizeof(total), "total %zu", replay->calls_count);
     if (strcmp(replay->current.text, total) != 0) {
         fail("the recording is incomplete: expected '%s', found '%s'", total, replay->current.text);
     }

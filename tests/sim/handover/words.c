@@ -9,9 +9,9 @@ void fail(const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    (void)vfprintf(stderr, format, arguments);
+    vfprintf(stderr, format, arguments);
     va_end(arguments);
-    (void)fputc('\n', stderr);
+    fputc('\n', stderr);
     _Exit(1); /* With exit, LeakSanitizer would report the memory of the unfinished call. */
 }
 

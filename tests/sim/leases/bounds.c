@@ -29,8 +29,8 @@ static void record(struct world *world, enum bound bound, int slot, int age_ms)
 {
     worst_ms[bound] = age_ms > worst_ms[bound] ? age_ms : worst_ms[bound];
     if (age_ms > limits_ms[bound] && world->failure[0] == '\0') {
-        (void)snprintf(world->failure, sizeof(world->failure), "%d ms: %s at registry %d for %d ms",
-                       world->now_ms, bound_names[bound], slot, age_ms);
+        snprintf(world->failure, sizeof(world->failure), "%d ms: %s at registry %d for %d ms",
+                 world->now_ms, bound_names[bound], slot, age_ms);
     }
 }
 
@@ -268,9 +268,9 @@ void oracle_check_verdict(struct world *world, int slot, int member)
         const bool was_reached = world->cut_ms[peer][SLOTS_MAX + member] < to_ms ||
                                  (from_ms < linked_ms && linked_ms < to_ms);
         if ((peer == slot || is_heard) && was_reached) {
-            (void)snprintf(world->failure, sizeof(world->failure),
-                           "%d ms: registry %d calls %c silent, which registry %d has reached",
-                           world->now_ms, slot, 'a' + member, peer);
+            snprintf(world->failure, sizeof(world->failure),
+                     "%d ms: registry %d calls %c silent, which registry %d has reached",
+                     world->now_ms, slot, 'a' + member, peer);
         }
     }
 }

@@ -139,7 +139,7 @@ static bool transfer(struct run *run, int from, int to)
             close_end(run, to, from);
         }
         if (code < 0 && code != -ESTALE && code != -ETIMEDOUT) {
-            (void)snprintf(world->failure, sizeof(world->failure), "%s", err.text);
+            snprintf(world->failure, sizeof(world->failure), "%s", err.text);
         }
     }
     return has_moved;
@@ -174,8 +174,8 @@ static void start(struct run *run, int slot, bool has_file, bool is_renamed)
     struct registry *registry = &world->registries[slot];
     stop(run, slot);
     registry->run = ++run->runs_count * 0x9e3779b97f4a7c15;
-    (void)snprintf(registry->name, sizeof(registry->name), "r%d-%d", slot,
-                   is_renamed ? world->now_ms : 0);
+    snprintf(registry->name, sizeof(registry->name), "r%d-%d", slot,
+             is_renamed ? world->now_ms : 0);
     registry->has_file &= has_file;
     const struct rf_leases_config config = {
         .name = registry->name,
@@ -253,7 +253,7 @@ static void follow_view(struct run *run, int slot)
             entry->instance = view.lease->member.instance;
             entry->is_waiting = view.member.failure == RF_FAILURE_NEVER_PASSED;
             entry->weight = view.lease->member.weight;
-            (void)snprintf(entry->addr, sizeof(entry->addr), "%s", view.lease->member.addr);
+            snprintf(entry->addr, sizeof(entry->addr), "%s", view.lease->member.addr);
         }
     }
     uint32_t ttl_s = 0;
@@ -308,8 +308,8 @@ static void take_check(void *context, const struct rf_lease *lease,
     RF_ASSERT(found->count < PROCESSES_MAX);
     struct found_check *next = &found->at[found->count++];
     *next = (struct found_check){.result = *own, .check = check};
-    (void)snprintf(next->id, sizeof(next->id), "%s", lease->member.id);
-    (void)snprintf(next->addr, sizeof(next->addr), "%s", lease->member.addr);
+    snprintf(next->id, sizeof(next->id), "%s", lease->member.id);
+    snprintf(next->addr, sizeof(next->addr), "%s", lease->member.addr);
 }
 
 /* As checks.c, with the default settings. A member answers at once or never. */
@@ -496,8 +496,8 @@ static void spawn(struct world *world, int member, bool has_new_address)
         .last_put_ms = NEVER_MS,
     };
     forget_confirmations(process);
-    (void)snprintf(process->addr, sizeof(process->addr), "10.0.0.%d:%d", member,
-                   has_new_address ? 100 + world->processes_count : 80);
+    snprintf(process->addr, sizeof(process->addr), "10.0.0.%d:%d", member,
+             has_new_address ? 100 + world->processes_count : 80);
 }
 
 /* ---- host probes ---- */
@@ -551,8 +551,8 @@ static int host_of(char name)
 static void expect(struct world *world, const char *verb, const char *expected, const char *actual)
 {
     if (strcmp(expected, actual) != 0 && world->failure[0] == '\0') {
-        (void)snprintf(world->failure, sizeof(world->failure), "%d ms: %s is '%s', expected '%s'",
-                       world->now_ms, verb, actual, expected);
+        snprintf(world->failure, sizeof(world->failure), "%d ms: %s is '%s', expected '%s'",
+                 world->now_ms, verb, actual, expected);
     }
 }
 
@@ -561,20 +561,20 @@ static void examine(struct world *world, int slot, const char *verb, const char 
     const struct registry *registry = &world->registries[slot];
     char text[16] = "-";
     if (strcmp(verb, "state") == 0) {
-        (void)snprintf(text, sizeof(text), "%s", rf_cluster_state_name(registry->state));
+        snprintf(text, sizeof(text), "%s", rf_cluster_state_name(registry->state));
     } else if (strcmp(verb, "size") == 0) {
-        (void)snprintf(text, sizeof(text), "%u", registry->status.size);
+        snprintf(text, sizeof(text), "%u", registry->status.size);
     } else if (strcmp(verb, "lacks") == 0) {
-        (void)snprintf(text, sizeof(text), "%d",
-                       rf_freshness_may_lack(&registry->status.freshness, rf_slice_text("web")));
+        snprintf(text, sizeof(text), "%d",
+                 rf_freshness_may_lack(&registry->status.freshness, rf_slice_text("web")));
     } else if (strcmp(verb, "weight") == 0) {
-        (void)snprintf(text, sizeof(text), "%u", registry->ring[0].weight);
+        snprintf(text, sizeof(text), "%u", registry->ring[0].weight);
     } else if (strcmp(verb, "port") == 0) {
         (void)sscanf(registry->ring[0].addr, "%*[^:]:%15s", text);
     } else if (strcmp(verb, "tables") == 0) {
-        (void)snprintf(text, sizeof(text), "%zu", registry->status.tables_count);
+        snprintf(text, sizeof(text), "%zu", registry->status.tables_count);
     } else if (strcmp(verb, "others") == 0) {
-        (void)snprintf(text, sizeof(text), "%zu", registry->others_count);
+        snprintf(text, sizeof(text), "%zu", registry->others_count);
     } else {
         RF_ASSERT(strcmp(verb, "lists") == 0);
         for (int member = 0, size = 0; member <= MEMBERS_MAX; member++) {
@@ -590,7 +590,7 @@ static void write_others(struct rf_leases *leases, enum rf_lease_op op, long cou
 {
     for (long i = 0; i < count; i++) {
         char id[24];
-        (void)snprintf(id, sizeof(id), "%ld", i);
+        snprintf(id, sizeof(id), "%ld", i);
         const struct rf_lease_request request = {.op = op,
                                                  .lease.member.group = "other",
                                                  .lease.member.id = id,
@@ -666,7 +666,7 @@ static void act_on_process(struct run *run, struct process *process, const char 
         process->wakes_ms = world->now_ms + (int)strtol(argument, nullptr, 10) * 1000;
     } else if (strcmp(verb, "status") == 0) {
         char text[16];
-        (void)snprintf(text, sizeof(text), "%d", process->status);
+        snprintf(text, sizeof(text), "%d", process->status);
         expect(world, verb, argument, text);
     } else {
         RF_ASSERT(strstr("die reset", verb) != nullptr);
@@ -736,7 +736,7 @@ static const char *play(struct run *run, const char *script)
         char event[64];
         char words[3][16] = {""};
         const size_t size = strcspn(rest, ";");
-        (void)snprintf(event, sizeof(event), "%.*s", (int)size, rest);
+        snprintf(event, sizeof(event), "%.*s", (int)size, rest);
         RF_ASSERT(sscanf(event, "%15s %15s %15s", words[0], words[1], words[2]) >= 1);
         act(run, words[0], words[1], words[2]);
         script = rest + size + (rest[size] == ';');
@@ -805,7 +805,7 @@ static void compare_others(struct run *run)
         for (int i = 0; i < OTHERS_MAX; i++) {
             char id[24];
             struct rf_lease_view view;
-            (void)snprintf(id, sizeof(id), "%d", i);
+            snprintf(id, sizeof(id), "%d", i);
             const bool is_running =
                 rf_leases_find(world->registries[slot].leases, "other", id, &view) &&
                 view.member.state == RF_MEMBER_ALIVE;

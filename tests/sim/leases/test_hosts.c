@@ -63,8 +63,8 @@ static void renew(int number, struct rf_leases *leases)
 {
     struct member *member = &members[number];
     char id[16], addr[32];
-    (void)snprintf(id, sizeof(id), "%d", number);
-    (void)snprintf(addr, sizeof(addr), "[fd00::%d]:80", number);
+    snprintf(id, sizeof(id), "%d", number);
+    snprintf(addr, sizeof(addr), "[fd00::%d]:80", number);
     const struct rf_lease_request request = {
         .lease = {.member = {.group = "web",
                              .id = id,
@@ -193,9 +193,8 @@ static void start(int count)
     start_with(count, ALL);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     for (int slot = 0; slot < REGISTRIES; slot++) {
         rf_leases_free(world.registries[slot].leases);
     }
@@ -244,9 +243,8 @@ static const struct rf_hosts_status *status(void)
 
 /* ---- hosts that are out ---- */
 
-static void a_host_is_out_each_time_that_it_goes_silent(void **state)
+static void a_host_is_out_each_time_that_it_goes_silent(void **)
 {
-    (void)state;
     start(4);
     for (int i = 0; i < 20; i++) {
         assert_uint_in_range(time_to_fail(0), 3000, 5700);
@@ -257,9 +255,8 @@ static void a_host_is_out_each_time_that_it_goes_silent(void **state)
     }
 }
 
-static void a_member_chooses_its_timeout(void **state)
+static void a_member_chooses_its_timeout(void **)
 {
-    (void)state;
     members[0].meta = "exclusive-handover=0.5\n";
     members[1].meta = "exclusive-handover=0.5\nhost-timeout=6\n";
     members[2].meta = "host-timeout=22\n";
@@ -280,9 +277,8 @@ static void a_member_chooses_its_timeout(void **state)
     }
 }
 
-static void hosts_that_fail_with_their_registry_are_out(void **state)
+static void hosts_that_fail_with_their_registry_are_out(void **)
 {
-    (void)state;
     members[3].close_grace_s = 15;
     start(6);
     world.registries[0].is_down = true;
@@ -292,9 +288,8 @@ static void hosts_that_fail_with_their_registry_are_out(void **state)
     assert_int_equal(count_failed(), 2);
 }
 
-static void ten_thousand_hosts_cost_a_thousand_probes_a_second(void **state)
+static void ten_thousand_hosts_cost_a_thousand_probes_a_second(void **)
 {
-    (void)state;
     start(MEMBERS_MAX);
     size_t most = 0;
     for (int second = 0; second < 10; second++) {
@@ -314,25 +309,22 @@ static void ten_thousand_hosts_cost_a_thousand_probes_a_second(void **state)
     assert_int_equal(count_failed(), 20);
 }
 
-static void a_rack_of_a_large_group_is_out(void **state)
+static void a_rack_of_a_large_group_is_out(void **)
 {
-    (void)state;
     start(MEMBERS_MAX);
     cut(100, 12000);
     assert_int_equal(count_failed(), 100);
 }
 
-static void a_member_that_renews_rarely_is_out_when_it_is_overdue(void **state)
+static void a_member_that_renews_rarely_is_out_when_it_is_overdue(void **)
 {
-    (void)state;
     members[0] = (struct member){.ttl_s = 90, .period_ms = 30000};
     start(4);
     assert_uint_in_range(time_to_fail(0), 28000, 30000);
 }
 
-static void hosts_with_long_timeouts_make_room_for_other_suspects(void **state)
+static void hosts_with_long_timeouts_make_room_for_other_suspects(void **)
 {
-    (void)state;
     for (int number = 0; number < 128; number++) {
         members[number] = (struct member){.ttl_s = 600, .meta = "host-timeout=300\n"};
     }
@@ -343,9 +335,8 @@ static void hosts_with_long_timeouts_make_room_for_other_suspects(void **state)
 
 /* ---- hosts that stay ---- */
 
-static void a_change_between_renewals_does_not_make_the_next_one_overdue(void **state)
+static void a_change_between_renewals_does_not_make_the_next_one_overdue(void **)
 {
-    (void)state;
     members[0].period_ms = 10000;
     start(4);
     renew(0, world.registries[0].leases);
@@ -354,9 +345,8 @@ static void a_change_between_renewals_does_not_make_the_next_one_overdue(void **
     assert_int_equal(count_failed(), 0);
 }
 
-static void paused_members_stay_under_packet_loss(void **state)
+static void paused_members_stay_under_packet_loss(void **)
 {
-    (void)state;
     start(50);
     world.loss_percent = 36; /* 20 % in each direction */
     for (int turn = 0; turn < 100; turn++) {
@@ -368,9 +358,8 @@ static void paused_members_stay_under_packet_loss(void **state)
     assert_int_equal(count_failed(), 0);
 }
 
-static void short_silences_do_not_add_up(void **state)
+static void short_silences_do_not_add_up(void **)
 {
-    (void)state;
     start(8);
     members[0].is_paused = true;
     for (int i = 0; i < 6; i++) {
@@ -380,9 +369,8 @@ static void short_silences_do_not_add_up(void **state)
     assert_int_equal(count_failed(), 0);
 }
 
-static void hosts_behind_a_firewall_stay_and_are_named(void **state)
+static void hosts_behind_a_firewall_stay_and_are_named(void **)
 {
-    (void)state;
     members[0].drops_probes = true;
     members[2].period_ms = 14000;
     start(8);
@@ -401,9 +389,8 @@ static void hosts_behind_a_firewall_stay_and_are_named(void **state)
     assert_int_equal(status()->unproven_count, 0);
 }
 
-static void one_registry_that_reaches_a_host_keeps_it(void **state)
+static void one_registry_that_reaches_a_host_keeps_it(void **)
 {
-    (void)state;
     start(6);
     members[0].cut = 3;
     members[0].is_paused = true;
@@ -411,27 +398,24 @@ static void one_registry_that_reaches_a_host_keeps_it(void **state)
     assert_int_equal(count_failed(), 0);
 }
 
-static void a_registry_without_the_option_keeps_all(void **state)
+static void a_registry_without_the_option_keeps_all(void **)
 {
-    (void)state;
     start_with(6, 3);
     assert_keeps_ttl(0);
     world.registries[2].is_down = true;
     assert_keeps_ttl(1);
 }
 
-static void a_minority_keeps_all(void **state)
+static void a_minority_keeps_all(void **)
 {
-    (void)state;
     start(6);
     world.registries[1].is_down = world.registries[2].is_down = true;
     cut(1, 20000);
     assert_int_equal(count_failed(), 0);
 }
 
-static void a_registry_without_descriptors_does_not_vote(void **state)
+static void a_registry_without_descriptors_does_not_vote(void **)
 {
-    (void)state;
     members[0].period_ms = 15000;
     start(6);
     cut(1, 5000);
@@ -463,9 +447,8 @@ static void an_outage_that_spreads_removes_no_member(void **state)
     assert_int_equal(count_failed(), 0);
 }
 
-static void a_slow_outage_removes_at_most_half_of_a_group(void **state)
+static void a_slow_outage_removes_at_most_half_of_a_group(void **)
 {
-    (void)state;
     start(6);
     for (int count = 1; count <= 6; count++) {
         cut(count, 7000);
@@ -473,9 +456,8 @@ static void a_slow_outage_removes_at_most_half_of_a_group(void **state)
     assert_int_equal(count_failed(), 3);
 }
 
-static void only_the_present_addresses_are_probed(void **state)
+static void only_the_present_addresses_are_probed(void **)
 {
-    (void)state;
     start(4);
     members[0].addr = "[fd00::1]:81";
     members[2].addr = "127.0.0.1:80";

@@ -278,7 +278,7 @@ static void add_registry_fault(struct author *author)
         add(author, "pause", some, PICK(author, text, "1", "2.5", "5", "20", "70"));
         break;
     case 4:
-        (void)snprintf(hosts, sizeof(hosts), "%s%sg", author->slots, author->members);
+        snprintf(hosts, sizeof(hosts), "%s%sg", author->slots, author->members);
         split(author, hosts, some, rest);
         add(author, "cut", some, rest);
         break;
@@ -396,9 +396,8 @@ static void run_random_histories(bool probes_hosts)
     assert_int_equal(failures_count, 0);
 }
 
-static void random_histories_keep_the_bounds(void **state)
+static void random_histories_keep_the_bounds(void **)
 {
-    (void)state;
     run_random_histories(false);
     verdicts_count = 0;
     run_random_histories(true);

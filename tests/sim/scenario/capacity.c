@@ -206,7 +206,7 @@ static void run_phase(struct rf_run *run, struct rf_sim *sim, struct phase *phas
 {
     char name[32] = "at rest";
     if (rate > 0) {
-        (void)snprintf(name, sizeof(name), "%u replaced per second", rate);
+        snprintf(name, sizeof(name), "%u replaced per second", rate);
     } else {
         measure_traffic(run, sim, IDLE_S * RF_SIM_S, name);
     }

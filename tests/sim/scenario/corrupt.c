@@ -35,7 +35,7 @@ static void change_one(struct rf_sim *sim)
     char role[32];
     size_t index = rf_random_below(&sim->random, sim->nodes_count);
     if (sim->nodes[index].serf != nullptr) {
-        (void)snprintf(role, sizeof(role), "at %llu", (unsigned long long)sim->now_ns);
+        snprintf(role, sizeof(role), "at %llu", (unsigned long long)sim->now_ns);
         rf_sim_set_meta(sim, index, role);
     }
 }

@@ -17,11 +17,9 @@ struct crash {
     size_t others_failed; /* running members declared failed by any node */
 };
 
-static void on_member(struct rf_sim *sim, size_t observer, const struct rf_output *output,
-                      void *context)
+static void on_member(struct rf_sim *sim, size_t, const struct rf_output *output, void *context)
 {
     struct crash *crash = context;
-    (void)observer;
     if (output->change != RF_MEMBER_CHANGE_FAILED) {
         return;
     }

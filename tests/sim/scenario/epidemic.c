@@ -89,7 +89,7 @@ static double model(size_t members, uint32_t loss_percent, double seconds)
 static void tell(struct rf_run *run, size_t members, uint32_t loss_percent, const struct sums *sums)
 {
     char name[64];
-    (void)snprintf(name, sizeof(name), "%zu members, %u %% loss", members, loss_percent);
+    snprintf(name, sizeof(name), "%zu members, %u %% loss", members, loss_percent);
     struct rf_curve *curve = rf_report_curve(&run->report, "Mean part reached", "seconds",
                                              "% of the members", false, name);
     double behind = -100;
@@ -102,7 +102,7 @@ static void tell(struct rf_run *run, size_t members, uint32_t loss_percent, cons
             fmax(behind, 100 * (model(members, loss_percent, seconds) - mean + ERRORS * error));
         rf_curve_add(curve, seconds, 100 * mean);
     }
-    (void)snprintf(name, sizeof(name), "%zu members, %u %% loss: model", members, loss_percent);
+    snprintf(name, sizeof(name), "%zu members, %u %% loss: model", members, loss_percent);
     curve = rf_report_curve(&run->report, "Mean part reached", "seconds", "% of the members", false,
                             name);
     for (size_t k = 0; k < STEPS; k++) {

@@ -8,9 +8,8 @@
 
 constexpr int CRASHES = 10;
 
-static void crash(struct rf_sim *sim, void *context)
+static void crash(struct rf_sim *sim, void *)
 {
-    (void)context;
     size_t index = rf_random_below(&sim->random, sim->nodes_count);
     while (sim->nodes[index].serf == nullptr) {
         index = (index + 1) % sim->nodes_count;

@@ -49,7 +49,7 @@ static void grow_old(struct rf_sim *sim)
     for (size_t i = 0; i < sim->nodes_count; i++) {
         for (uint64_t k = rf_random_below(&sim->random, OLD_UPDATES_MAX + 1); k > 0; k--) {
             char role[32];
-            (void)snprintf(role, sizeof(role), "life %llu", (unsigned long long)k);
+            snprintf(role, sizeof(role), "life %llu", (unsigned long long)k);
             rf_sim_set_meta(sim, i, role);
         }
     }

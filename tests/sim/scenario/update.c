@@ -44,7 +44,7 @@ static void update_one(struct rf_sim *sim, size_t subjects, struct rf_samples *s
     sim->on_member = on_member;
     sim->on_member_context = &update;
     char role[32]; /* guaranteed to differ */
-    (void)snprintf(role, sizeof(role), "changed at %llu", (unsigned long long)sim->now_ns);
+    snprintf(role, sizeof(role), "changed at %llu", (unsigned long long)sim->now_ns);
     rf_sim_set_meta(sim, update.subject, role);
     rf_sim_run(sim, WAIT_S * RF_SIM_S);
     sim->on_member = nullptr;
@@ -58,13 +58,13 @@ static void tell(struct rf_run *run, size_t members, struct rf_samples *seconds)
     double aim_s = members <= 128 ? 1.9 : members <= 1000 ? 2.2 : 2.5;
     char views[48] = "";
     if (members > FULL_VIEW_MAX) {
-        (void)snprintf(views, sizeof(views), ", each sees %d", SEEN_MAX);
+        snprintf(views, sizeof(views), ", each sees %d", SEEN_MAX);
     }
     rf_run_at_most(run, rf_samples_percentile(seconds, 99.99), "s", aim_s,
                    "n %zu%s: known by 99.99 %% of the others", members, views);
     rf_run_figure(run, rf_samples_percentile(seconds, 50), "s", "n %zu: by half", members);
     char name[48];
-    (void)snprintf(name, sizeof(name), "%zu members", members);
+    snprintf(name, sizeof(name), "%zu members", members);
     rf_report_distribution(&run->report, "One update", "seconds after it", name, seconds);
 }
 

@@ -23,9 +23,8 @@ static struct served served;
 static struct regfast_client *client;
 static char error[REGFAST_ERROR_SIZE];
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     struct rf_error err;
     if (served_start(&served, nullptr, io, &err) < 0) {
         return -1;
@@ -36,9 +35,8 @@ static int setup(void **state)
     return regfast_open(served.addr, nullptr, &client, error, sizeof(error));
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     regfast_close(client);
     served_stop(&served);
     return 0;
@@ -55,9 +53,8 @@ static const char *expected_owner(const char *group, const void *key, size_t key
     return owner != nullptr ? owner->id : "nobody";
 }
 
-static void client_matches_as_the_catalog_does(void **state)
+static void client_matches_as_the_catalog_does(void **)
 {
-    (void)state;
     struct regfast_owner owner;
     for (int i = 0; i < 1000; i++) {
         char key[16];
@@ -72,9 +69,8 @@ static void client_matches_as_the_catalog_does(void **state)
     assert_string_equal(regfast_last_registry(client), served.addr);
 }
 
-static void client_matches_many_keys_in_one_call_and_in_several_requests(void **state)
+static void client_matches_many_keys_in_one_call_and_in_several_requests(void **)
 {
-    (void)state;
     constexpr int KEYS_COUNT = 5000;
     static char texts[KEYS_COUNT][32];
     static struct regfast_key keys[KEYS_COUNT];
@@ -93,9 +89,8 @@ static void client_matches_many_keys_in_one_call_and_in_several_requests(void **
     assert_int_equal(regfast_match_many(client, "web", keys, 1, nullptr, nullptr, 0), -EINVAL);
 }
 
-static void client_matches_keys_of_the_largest_size(void **state)
+static void client_matches_keys_of_the_largest_size(void **)
 {
-    (void)state;
     char *large = calloc(1, REGFAST_KEY_SIZE_MAX + 1);
     assert_non_null(large);
     const struct regfast_key keys[] = {
@@ -114,9 +109,8 @@ static void client_matches_keys_of_the_largest_size(void **state)
     free(large);
 }
 
-static void client_owners_are_distinct_and_begin_with_the_match(void **state)
+static void client_owners_are_distinct_and_begin_with_the_match(void **)
 {
-    (void)state;
     struct regfast_owner owners[10];
     struct regfast_owner owner;
     assert_int_equal(regfast_owners(client, "web", "alice", 5, 10, owners, error, sizeof(error)),
@@ -133,9 +127,8 @@ static void client_owners_are_distinct_and_begin_with_the_match(void **state)
     assert_string_equal(error, "1025 owners: allowed 1..1024");
 }
 
-static void client_lists_members_with_their_states(void **state)
+static void client_lists_members_with_their_states(void **)
 {
-    (void)state;
     struct regfast_member_list *list;
     assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), 0);
     assert_int_equal(list->count, 4);
@@ -160,18 +153,17 @@ static void client_lists_members_with_their_states(void **state)
     assert_int_equal(regfast_match(client, "gone", "k", 1, &owner, nullptr, 0), REGFAST_ENOTFOUND);
 }
 
-static void client_lists_of_many_pages_are_complete_and_in_order(void **state)
+static void client_lists_of_many_pages_are_complete_and_in_order(void **)
 {
-    (void)state;
     constexpr int MEMBERS_COUNT = 3000;
     char id[32];
     char addr[200];
     memset(addr, 'a', sizeof(addr) - 1); /* long ones: more pages */
     addr[sizeof(addr) - 1] = '\0';
     for (int i = 0; i < MEMBERS_COUNT; i++) {
-        (void)snprintf(id, sizeof(id), "big-%05d", i);
+        snprintf(id, sizeof(id), "big-%05d", i);
         served_put(&served, "big", id, addr, 1, RF_MEMBER_ALIVE);
-        (void)snprintf(id, sizeof(id), "solo-%05d", i);
+        snprintf(id, sizeof(id), "solo-%05d", i);
         served_put(&served, id, id, "s", 1, RF_MEMBER_ALIVE);
     }
     served_publish(&served);
@@ -179,7 +171,7 @@ static void client_lists_of_many_pages_are_complete_and_in_order(void **state)
     assert_int_equal(regfast_members(client, "big", &members, error, sizeof(error)), 0);
     assert_int_equal(members->count, MEMBERS_COUNT);
     for (int i = 0; i < MEMBERS_COUNT; i++) {
-        (void)snprintf(id, sizeof(id), "big-%05d", i);
+        snprintf(id, sizeof(id), "big-%05d", i);
         assert_string_equal(members->members[i]->id, id);
         assert_string_equal(members->members[i]->addr, addr);
     }
@@ -208,13 +200,12 @@ static const struct regfast_info *find_info(const struct regfast_info_list *list
     return nullptr;
 }
 
-static void client_info_says_what_the_document_promises(void **state)
+static void client_info_says_what_the_document_promises(void **)
 {
-    (void)state;
     struct regfast_info_list *list;
     char digest[32];
     const struct rf_catalog *catalog = rf_catalog_of(rf_publisher_current(&served.publisher));
-    (void)snprintf(digest, sizeof(digest), "%016llx", (unsigned long long)catalog->digest);
+    snprintf(digest, sizeof(digest), "%016llx", (unsigned long long)catalog->digest);
     assert_int_equal(regfast_info(client, &list, error, sizeof(error)), 0);
     assert_string_equal(find_info(list, "program_version")->text, RF_VERSION);
     assert_int_equal(find_info(list, "version")->number, catalog->version);
@@ -226,18 +217,16 @@ static void client_info_says_what_the_document_promises(void **state)
     regfast_info_list_free(list);
 }
 
-static void client_pings_and_says_how_long_it_took(void **state)
+static void client_pings_and_says_how_long_it_took(void **)
 {
-    (void)state;
     uint64_t time_ns = 0;
     assert_int_equal(regfast_ping(client, &time_ns, error, sizeof(error)), 0);
     assert_true(time_ns > 0);
     assert_int_equal(regfast_ping(client, nullptr, nullptr, 0), 0);
 }
 
-static void client_errors_name_server_and_group_and_leave_the_answer_alone(void **state)
+static void client_errors_name_server_and_group_and_leave_the_answer_alone(void **)
 {
-    (void)state;
     struct regfast_owner owner;
     struct regfast_owner before;
     memset(&owner, 0x5a, sizeof(owner));
@@ -254,9 +243,8 @@ static void client_errors_name_server_and_group_and_leave_the_answer_alone(void 
     assert_int_equal(regfast_match(client, "web", "k", 1, &owner, nullptr, 0), 0);
 }
 
-static void client_refuses_bad_arguments_with_a_text(void **state)
+static void client_refuses_bad_arguments_with_a_text(void **)
 {
-    (void)state;
     struct regfast_owner owner;
     char name[300];
     memset(name, 'g', sizeof(name) - 1);
@@ -277,9 +265,8 @@ static void client_refuses_bad_arguments_with_a_text(void **state)
     assert_string_equal(small, "the ");
 }
 
-static void client_finds_the_registry_again_after_it_restarted(void **state)
+static void client_finds_the_registry_again_after_it_restarted(void **)
 {
-    (void)state;
     struct regfast_owner owner;
     char addr[sizeof(served.addr)];
     assert_int_equal(regfast_match(client, "web", "k", 1, &owner, error, sizeof(error)), 0);
@@ -295,9 +282,8 @@ static void client_finds_the_registry_again_after_it_restarted(void **state)
     assert_int_equal(regfast_match(client, "web", "k", 1, &owner, error, sizeof(error)), 0);
 }
 
-static void client_goes_to_the_next_registry_when_its_own_ends(void **state)
+static void client_goes_to_the_next_registry_when_its_own_ends(void **)
 {
-    (void)state;
     struct served other;
     struct rf_error err;
     const struct regfast_options options = {.size = sizeof(options), .in_order = 1};
@@ -307,7 +293,7 @@ static void client_goes_to_the_next_registry_when_its_own_ends(void **state)
     assert_int_equal(served_start(&other, nullptr, io, &err), 0);
     served_put(&other, "web", "other", "o", 1, RF_MEMBER_ALIVE);
     served_publish(&other);
-    (void)snprintf(registries, sizeof(registries), "%s,%s", other.addr, served.addr);
+    snprintf(registries, sizeof(registries), "%s,%s", other.addr, served.addr);
     assert_int_equal(regfast_open(registries, &options, &both, error, sizeof(error)), 0);
     assert_int_equal(regfast_match(both, "web", "k", 1, &owner, error, sizeof(error)), 0);
     assert_string_equal(owner.id, "other");
@@ -333,9 +319,8 @@ static uint64_t info_number(const char *name)
 }
 
 /* On one connection each would get the other's replies. */
-static void client_in_a_child_process_has_a_connection_of_its_own(void **state)
+static void client_in_a_child_process_has_a_connection_of_its_own(void **)
 {
-    (void)state;
     struct regfast_owner owner;
     assert_int_equal(regfast_match(client, "web", "k", 1, &owner, error, sizeof(error)), 0);
     pid_t child = fork();
@@ -364,9 +349,8 @@ static void *churn(void *argument)
     return nullptr;
 }
 
-static void client_lists_are_of_one_version_while_the_group_changes(void **state)
+static void client_lists_are_of_one_version_while_the_group_changes(void **)
 {
-    (void)state;
     struct churn control = {.is_done = false};
     assert_int_equal(pthread_create(&control.thread, nullptr, churn, &control), 0);
     for (int i = 0; i < 50; i++) {

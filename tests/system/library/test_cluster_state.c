@@ -45,7 +45,7 @@ static void begin(enum rf_cluster_state cluster_state, enum rf_cluster_state oth
     served_put(&second, "db", "db-1", "10.0.2.1:80", 100, RF_MEMBER_ALIVE);
     set_cluster_state(&first, cluster_state);
     set_cluster_state(&second, other);
-    (void)snprintf(registries, sizeof(registries), "%s,%s", first.addr, second.addr);
+    snprintf(registries, sizeof(registries), "%s,%s", first.addr, second.addr);
     open_client(registries);
 }
 
@@ -75,9 +75,8 @@ static uint64_t connections_count(const struct served *served)
     return rf_counter_get(&rf_server_info(served->server)->counters[0]->connections_accepted);
 }
 
-static void isolated_registry_is_left_for_a_better_one(void **state)
+static void isolated_registry_is_left_for_a_better_one(void **)
 {
-    (void)state;
     begin(RF_CLUSTER_STALE, RF_CLUSTER_CURRENT);
     answered_by("web", &second);
     end();
@@ -93,9 +92,8 @@ static void isolated_registry_is_left_for_a_better_one(void **state)
     end();
 }
 
-static void registry_that_is_alone_is_preferred_to_a_stale_one(void **state)
+static void registry_that_is_alone_is_preferred_to_a_stale_one(void **)
 {
-    (void)state;
     for (int i = 0; i < 2; i++) {
         struct served *alone = i == 0 ? &first : &second;
         struct served *stale = i == 0 ? &second : &first;
@@ -115,9 +113,8 @@ static void registry_that_is_alone_is_preferred_to_a_stale_one(void **state)
     }
 }
 
-static void stale_answers_are_taken_if_nobody_has_better_ones(void **state)
+static void stale_answers_are_taken_if_nobody_has_better_ones(void **)
 {
-    (void)state;
     begin(RF_CLUSTER_STALE, RF_CLUSTER_STALE);
     for (int i = 0; i < CALLS_COUNT; i++) {
         assert_int_equal(ask("web"), 0);
@@ -132,9 +129,8 @@ static void stale_answers_are_taken_if_nobody_has_better_ones(void **state)
     end();
 }
 
-static void list_of_a_registry_that_is_isolated_is_complete(void **state)
+static void list_of_a_registry_that_is_isolated_is_complete(void **)
 {
-    (void)state;
     struct regfast_member_list *list;
     begin(RF_CLUSTER_STALE, RF_CLUSTER_STALE);
     assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), 0);
@@ -143,9 +139,8 @@ static void list_of_a_registry_that_is_isolated_is_complete(void **state)
     end();
 }
 
-static void group_is_unavailable_where_it_cannot_be_known(void **state)
+static void group_is_unavailable_where_it_cannot_be_known(void **)
 {
-    (void)state;
     static const enum rf_cluster_state cluster_states[] = {RF_CLUSTER_STALE,
                                                            RF_CLUSTER_UNAVAILABLE};
     for (size_t i = 0; i < sizeof(cluster_states) / sizeof(cluster_states[0]); i++) {
@@ -178,9 +173,8 @@ static void eventually(struct regfast_watch *watch, enum regfast_watch_state sta
              server);
 }
 
-static void copy_is_stale_while_its_registry_is_isolated(void **state)
+static void copy_is_stale_while_its_registry_is_isolated(void **)
 {
-    (void)state;
     struct regfast_watch *watch;
     begin(RF_CLUSTER_CURRENT, RF_CLUSTER_CURRENT);
     assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
@@ -203,9 +197,8 @@ static void copy_is_stale_while_its_registry_is_isolated(void **state)
     end();
 }
 
-static void copy_follows_a_registry_that_is_alone_if_none_is_current(void **state)
+static void copy_follows_a_registry_that_is_alone_if_none_is_current(void **)
 {
-    (void)state;
     struct regfast_watch *watch;
     struct regfast_watch_status status = {.size = sizeof(status)};
     struct regfast_member_list *list;
@@ -229,9 +222,8 @@ static void copy_follows_a_registry_that_is_alone_if_none_is_current(void **stat
     end();
 }
 
-static void copy_of_a_group_that_cannot_be_known_stays_empty(void **state)
+static void copy_of_a_group_that_cannot_be_known_stays_empty(void **)
 {
-    (void)state;
     struct regfast_watch *watch;
     struct regfast_watch_status status = {.size = sizeof(status)};
     begin(RF_CLUSTER_UNAVAILABLE, RF_CLUSTER_UNAVAILABLE);

@@ -43,8 +43,8 @@ static void open_client(const struct regfast_options *options)
     served_begin(&oracle, nullptr);
     for (int i = 0; i < REGISTRIES_COUNT; i++) {
         served_begin(&registries[i], nullptr);
-        (void)snprintf(all + strlen(all), sizeof(all) - strlen(all), "%s%s", i > 0 ? "," : "",
-                       registries[i].addr);
+        snprintf(all + strlen(all), sizeof(all) - strlen(all), "%s%s", i > 0 ? "," : "",
+                 registries[i].addr);
     }
     assert_int_equal(regfast_open(all, options, &client, error, sizeof(error)), 0);
 }
@@ -81,9 +81,8 @@ static int current(void)
 
 /* ---- calls that wait ---- */
 
-static void call_after_its_registry_ended_is_answered_by_another(void **state)
+static void call_after_its_registry_ended_is_answered_by_another(void **)
 {
-    (void)state;
     open_client(nullptr);
     for (int i = 0; i < RESTARTS_COUNT; i++) {
         match_is_right(&i, sizeof(i));
@@ -117,9 +116,8 @@ static void *restart(void *context)
     return nullptr;
 }
 
-static void calls_during_rolling_restarts_are_all_answered(void **state)
+static void calls_during_rolling_restarts_are_all_answered(void **)
 {
-    (void)state;
     struct restarts restarts = {.is_done = false};
     unsigned long long calls = 0;
     open_client(nullptr);
@@ -138,9 +136,8 @@ static void calls_during_rolling_restarts_are_all_answered(void **state)
     close_client();
 }
 
-static void clients_begin_with_any_registry_or_in_order(void **state)
+static void clients_begin_with_any_registry_or_in_order(void **)
 {
-    (void)state;
     constexpr int CLIENTS_COUNT = 64;
     unsigned begun[REGISTRIES_COUNT] = {};
     const struct regfast_options options = {.size = sizeof(options), .in_order = 1};
@@ -164,22 +161,21 @@ static void clients_begin_with_any_registry_or_in_order(void **state)
 }
 
 /* Of the two addresses that the name may have, nobody may listen on one. */
-static void registries_are_found_by_name_and_those_without_address_are_passed_over(void **state)
+static void registries_are_found_by_name_and_those_without_address_are_passed_over(void **)
 {
-    (void)state;
     char by_name[80];
     const struct regfast_options options = {.size = sizeof(options), .in_order = 1};
     open_client(nullptr);
     regfast_close(client);
     struct served local;
     served_begin(&local, "127.0.0.1:0");
-    (void)snprintf(by_name, sizeof(by_name), "localhost%s", strchr(local.addr, ':'));
+    snprintf(by_name, sizeof(by_name), "localhost%s", strchr(local.addr, ':'));
     assert_int_equal(regfast_open(by_name, &options, &client, error, sizeof(error)), 0);
     match_is_right("k", 1);
     assert_string_equal(regfast_last_registry(client), by_name);
     regfast_close(client);
     served_stop(&local);
-    (void)snprintf(by_name, sizeof(by_name), "nowhere.invalid:1,%s", registries[0].addr);
+    snprintf(by_name, sizeof(by_name), "nowhere.invalid:1,%s", registries[0].addr);
     assert_int_equal(regfast_open(by_name, &options, &client, error, sizeof(error)), 0);
     match_is_right("k", 1);
     close_client();
@@ -190,9 +186,8 @@ static void registries_are_found_by_name_and_those_without_address_are_passed_ov
     regfast_close(client);
 }
 
-static void options_that_are_too_short_or_nonsense_are_refused(void **state)
+static void options_that_are_too_short_or_nonsense_are_refused(void **)
 {
-    (void)state;
     struct regfast_options options = {.size = sizeof(options), .background = 77};
     assert_int_equal(regfast_open("h:1", &options, &client, error, sizeof(error)), -EINVAL);
     assert_string_equal(error, "option background 77: allowed 0, 1");
@@ -252,9 +247,8 @@ static void take(int count)
     assert_int_equal(regfast_next_completion(client, &none), 0);
 }
 
-static void submitted_requests_are_each_answered_once(void **state)
+static void submitted_requests_are_each_answered_once(void **)
 {
-    (void)state;
     open_client(nullptr);
     submit_all();
     take(SUBMITTED_COUNT);
@@ -262,9 +256,8 @@ static void submitted_requests_are_each_answered_once(void **state)
     close_client();
 }
 
-static void submitted_requests_go_elsewhere_when_their_registry_ends(void **state)
+static void submitted_requests_go_elsewhere_when_their_registry_ends(void **)
 {
-    (void)state;
     open_client(nullptr);
     match_is_right("k", 1);
     struct served *used = &registries[current()];
@@ -277,9 +270,8 @@ static void submitted_requests_go_elsewhere_when_their_registry_ends(void **stat
 }
 
 /* As regfast_match_many, which then returns 0 whether there is a registry or not. */
-static void submitted_without_keys_is_done_at_once(void **state)
+static void submitted_without_keys_is_done_at_once(void **)
 {
-    (void)state;
     struct regfast_completion done;
     assert_int_equal(regfast_open("127.0.0.1:1", nullptr, &client, error, sizeof(error)), 0);
     assert_int_equal(regfast_match_many(client, "web", nullptr, 0, owners, error, sizeof(error)),
@@ -297,9 +289,8 @@ static void submitted_without_keys_is_done_at_once(void **state)
     regfast_close(client);
 }
 
-static void submitted_requests_mix_with_calls_that_wait(void **state)
+static void submitted_requests_mix_with_calls_that_wait(void **)
 {
-    (void)state;
     constexpr int KEYS_COUNT = 3;
     struct regfast_owner many[KEYS_COUNT];
     const struct regfast_key keys[KEYS_COUNT] = {{"a", 1}, {"b", 1}, {nullptr, 0}};
@@ -331,9 +322,8 @@ static void submitted_requests_mix_with_calls_that_wait(void **state)
     close_client();
 }
 
-static void submitted_requests_are_bounded_and_may_be_abandoned(void **state)
+static void submitted_requests_are_bounded_and_may_be_abandoned(void **)
 {
-    (void)state;
     static const char key[60 * 1000];
     int count = 0;
     open_client(nullptr);
@@ -356,9 +346,8 @@ static void submitted_requests_are_bounded_and_may_be_abandoned(void **state)
     close_client();
 }
 
-static void submitted_requests_that_nobody_answers_say_why(void **state)
+static void submitted_requests_that_nobody_answers_say_why(void **)
 {
-    (void)state;
     struct regfast_completion done;
     assert_int_equal(regfast_open("127.0.0.1:1", nullptr, &client, error, sizeof(error)), 0);
     assert_int_equal(
@@ -373,9 +362,8 @@ static void submitted_requests_that_nobody_answers_say_why(void **state)
     regfast_close(client);
 }
 
-static void submitting_misused_says_so(void **state)
+static void submitting_misused_says_so(void **)
 {
-    (void)state;
     static const struct regfast_key large[] = {{all, 60 * 1000}, {all, 60 * 1000}};
     struct regfast_completion done;
     struct regfast_key keys[1025] = {{nullptr, 0}};
@@ -425,9 +413,8 @@ static void *call_often(void *context)
     return nullptr;
 }
 
-static void client_with_a_thread_is_called_from_several(void **state)
+static void client_with_a_thread_is_called_from_several(void **)
 {
-    (void)state;
     pthread_t threads[THREADS_COUNT];
     struct regfast_watch *watch;
     struct regfast_watch_status status = {.size = sizeof(status)};
@@ -457,9 +444,8 @@ static void client_with_a_thread_is_called_from_several(void **state)
     close_client();
 }
 
-static void client_with_a_thread_completes_what_was_submitted(void **state)
+static void client_with_a_thread_completes_what_was_submitted(void **)
 {
-    (void)state;
     const struct regfast_options options = {.size = sizeof(options), .background = 1};
     open_client(&options);
     submit_all();
@@ -483,16 +469,15 @@ static void *wait_for_update(void *result)
 }
 
 /* The registry is one that never replies. */
-static void calls_of_other_threads_end_when_the_client_is_closed(void **state)
+static void calls_of_other_threads_end_when_the_client_is_closed(void **)
 {
-    (void)state;
     const struct regfast_options options = {
         .size = sizeof(options), .background = 1, .call_timeout_ms = TIMEOUT_MS};
     pthread_t threads[THREADS_COUNT];
     int results[THREADS_COUNT] = {};
     uint16_t port;
     int listener = listen_on_loopback(&port);
-    (void)snprintf(all, sizeof(all), "127.0.0.1:%u", port);
+    snprintf(all, sizeof(all), "127.0.0.1:%u", port);
     assert_int_equal(regfast_open(all, &options, &client, error, sizeof(error)), 0);
     assert_int_equal(regfast_watch(client, "web", &unchanged, error, sizeof(error)), 0);
     for (int i = 0; i < THREADS_COUNT; i++) {
@@ -569,9 +554,8 @@ static int close_unused_in_child(void)
     return 0;
 }
 
-static void client_goes_on_in_parent_and_child(void **state)
+static void client_goes_on_in_parent_and_child(void **)
 {
-    (void)state;
     struct regfast_watch_status status = {.size = sizeof(status)};
     open_client(nullptr);
     assert_int_equal(regfast_watch(client, "web", &inherited, error, sizeof(error)), 0);
@@ -624,9 +608,8 @@ static int close_in_daemon(void)
     return keep_own_files(close_in_child);
 }
 
-static void client_leaves_the_files_of_a_daemon_alone(void **state)
+static void client_leaves_the_files_of_a_daemon_alone(void **)
 {
-    (void)state;
     const struct regfast_options options = {.size = sizeof(options), .background = 1};
     const struct regfast_options *const both[] = {nullptr, &options};
     for (int i = 0; i < 2; i++) {
@@ -669,7 +652,7 @@ static int open_client_of_test(struct regfast_owner *owner, int *ret_listener)
 {
     uint16_t port;
     int listener = listen_on_loopback(&port);
-    (void)snprintf(all, sizeof(all), "127.0.0.1:%u", port);
+    snprintf(all, sizeof(all), "127.0.0.1:%u", port);
     assert_int_equal(regfast_open(all, nullptr, &client, error, sizeof(error)), 0);
     assert_int_equal(regfast_submit_match(client, "web", "k", 1, owner, nullptr, nullptr, 0), 0);
     assert_int_equal(regfast_process(client, error, sizeof(error)), 0);
@@ -679,9 +662,8 @@ static int open_client_of_test(struct regfast_owner *owner, int *ret_listener)
     return accepted;
 }
 
-static void client_is_quiet_about_a_connection_that_only_a_child_has_still(void **state)
+static void client_is_quiet_about_a_connection_that_only_a_child_has_still(void **)
 {
-    (void)state;
     struct regfast_owner owner;
     struct regfast_completion done;
     int listener;
@@ -703,9 +685,8 @@ static void client_is_quiet_about_a_connection_that_only_a_child_has_still(void 
     end_idle_child(child, ends);
 }
 
-static void registry_notices_the_end_of_a_connection_that_a_child_has_still(void **state)
+static void registry_notices_the_end_of_a_connection_that_a_child_has_still(void **)
 {
-    (void)state;
     struct regfast_owner owner;
     int listener;
     int accepted = open_client_of_test(&owner, &listener);
@@ -740,9 +721,8 @@ static int refuse_in_child(void)
     return is_refused ? 0 : 1;
 }
 
-static void client_with_a_thread_stays_with_its_process(void **state)
+static void client_with_a_thread_stays_with_its_process(void **)
 {
-    (void)state;
     const struct regfast_options options = {.size = sizeof(options), .background = 1};
     open_client(&options);
     assert_int_equal(regfast_watch(client, "web", &inherited, error, sizeof(error)), 0);

@@ -78,9 +78,8 @@ static void crash(const char *id)
     publish(id, WEIGHT, NONE, RF_MEMBER_FAILED);
 }
 
-static void report_state(void *context, struct rf_lifecycle *life)
+static void report_state(void *, struct rf_lifecycle *life)
 {
-    (void)context;
     if (seen.state != REGFAST_REGISTRATION_JOINING) {
         rf_lifecycle_stored(life, life->fields.weights, seen.state == REGFAST_REGISTRATION_WAITING);
     }
@@ -102,9 +101,8 @@ static int note_weights(void *context, const struct rf_lifecycle *life, unsigned
     return seen.announce_code;
 }
 
-static int send_keys(void *context, const struct regfast_transfer *transfer)
+static int send_keys(void *, const struct regfast_transfer *transfer)
 {
-    (void)context;
     const int receiver = (unsigned char)transfer->id[0];
     while (receiver == seen.slow) {
         seen.calls[receiver] = 1;
@@ -149,9 +147,8 @@ static void start_among(const char *others, uint32_t timeout_ms)
     }
 }
 
-static void *run_stop(void *context)
+static void *run_stop(void *)
 {
-    (void)context;
     seen.result = rf_runner_set_weight(runner, 0, true, nullptr);
     return nullptr;
 }
@@ -190,9 +187,8 @@ static void assert_moved_keys_were_sent(const char before[KEYS_COUNT])
     }
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     memset(&seen, 0, sizeof(seen));
     seen.state = REGFAST_REGISTRATION_JOINED;
     seen.announced = seen.taken = seen.result = NONE;
@@ -203,9 +199,8 @@ static int set_up(void **state)
     return regfast_watch_wait(watch, 0, TIMEOUT_MS, nullptr, 0);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rf_handover_free(handover);
     handover = nullptr;
     if (runner != nullptr) {
@@ -236,9 +231,8 @@ static void begin_join(uint32_t timeout_ms)
 
 /* ---- tests ---- */
 
-static void first_member_takes_the_default_weight_once_it_is_ready(void **state)
+static void first_member_takes_the_default_weight_once_it_is_ready(void **)
 {
-    (void)state;
     seen.state = REGFAST_REGISTRATION_JOINING;
     start(0, 1);
     STILL(seen.taken == NONE);
@@ -247,9 +241,8 @@ static void first_member_takes_the_default_weight_once_it_is_ready(void **state)
     assert_int_equal(seen.announced, NONE);
 }
 
-static void successor_takes_its_weight_in_advance_only_if_there_is_no_other_owner(void **state)
+static void successor_takes_its_weight_in_advance_only_if_there_is_no_other_owner(void **)
 {
-    (void)state;
     seen.state = REGFAST_REGISTRATION_WAITING;
     put("m", WEIGHT, NONE);
     put("a", WEIGHT, NONE);
@@ -260,9 +253,8 @@ static void successor_takes_its_weight_in_advance_only_if_there_is_no_other_owne
     EVENTUALLY(seen.taken == WEIGHT);
 }
 
-static void joiner_waits_for_each_sender(void **state)
+static void joiner_waits_for_each_sender(void **)
 {
-    (void)state;
     begin_join(PATIENT_MS);
     rf_handover_received(handover, "a");
     rf_handover_received(handover, "a");
@@ -272,9 +264,8 @@ static void joiner_waits_for_each_sender(void **state)
     EVENTUALLY(seen.taken == WEIGHT);
 }
 
-static void joiner_does_not_wait_for_senders_that_have_crashed(void **state)
+static void joiner_does_not_wait_for_senders_that_have_crashed(void **)
 {
-    (void)state;
     begin_join(PATIENT_MS);
     crash("a");
     STILL(seen.taken == NONE);
@@ -282,26 +273,23 @@ static void joiner_does_not_wait_for_senders_that_have_crashed(void **state)
     EVENTUALLY(seen.taken == WEIGHT);
 }
 
-static void joiner_stops_waiting_at_its_time_limit_even_without_a_registry(void **state)
+static void joiner_stops_waiting_at_its_time_limit_even_without_a_registry(void **)
 {
-    (void)state;
     begin_join(300);
     served_stop(&served);
     EVENTUALLY(seen.taken == WEIGHT);
     served_begin(&served, nullptr);
 }
 
-static void joiner_that_may_not_announce_takes_its_weight(void **state)
+static void joiner_that_may_not_announce_takes_its_weight(void **)
 {
-    (void)state;
     seen.announce_code = -EPERM;
     begin_join(PATIENT_MS);
     EVENTUALLY(seen.taken == WEIGHT);
 }
 
-static void owner_sends_a_joiner_exactly_its_keys_and_repeats_only_a_failure(void **state)
+static void owner_sends_a_joiner_exactly_its_keys_and_repeats_only_a_failure(void **)
 {
-    (void)state;
     char before[KEYS_COUNT];
     start_among("a", PATIENT_MS);
     find_owners(before);
@@ -314,9 +302,8 @@ static void owner_sends_a_joiner_exactly_its_keys_and_repeats_only_a_failure(voi
     assert_moved_keys_were_sent(before);
 }
 
-static void owner_sends_again_to_a_joiner_that_has_restarted(void **state)
+static void owner_sends_again_to_a_joiner_that_has_restarted(void **)
 {
-    (void)state;
     start_among("", PATIENT_MS);
     put("j", 0, WEIGHT);
     EVENTUALLY(seen.calls['j'] == 1);
@@ -325,9 +312,8 @@ static void owner_sends_again_to_a_joiner_that_has_restarted(void **state)
     EVENTUALLY(seen.calls['j'] == 2);
 }
 
-static void stop_sends_every_key_also_if_a_receiver_crashes_during_its_transfer(void **state)
+static void stop_sends_every_key_also_if_a_receiver_crashes_during_its_transfer(void **)
 {
-    (void)state;
     char before[KEYS_COUNT];
     start_among("abc", PATIENT_MS);
     seen.slow = 'b';
@@ -340,18 +326,16 @@ static void stop_sends_every_key_also_if_a_receiver_crashes_during_its_transfer(
     assert_moved_keys_were_sent(before);
 }
 
-static void receiver_that_hangs_leaves_time_for_the_others(void **state)
+static void receiver_that_hangs_leaves_time_for_the_others(void **)
 {
-    (void)state;
     start_among("abc", 4000);
     seen.slow = 'b';
     assert_int_equal(end_stop(begin_stop()), 1);
     assert_true(seen.calls['a'] == 1 && seen.calls['c'] == 1);
 }
 
-static void last_owner_stays_until_the_joiner_has_its_weight(void **state)
+static void last_owner_stays_until_the_joiner_has_its_weight(void **)
 {
-    (void)state;
     start_among("", PATIENT_MS);
     put("j", 0, WEIGHT);
     const pthread_t thread = begin_stop();
@@ -361,16 +345,14 @@ static void last_owner_stays_until_the_joiner_has_its_weight(void **state)
     assert_int_equal(end_stop(thread), 0);
 }
 
-static void *run_leave(void *context)
+static void *run_leave(void *)
 {
-    (void)context;
     seen.result = rf_runner_leave(runner, PATIENT_MS);
     return nullptr;
 }
 
-static void member_that_leaves_accepts_no_weight(void **state)
+static void member_that_leaves_accepts_no_weight(void **)
 {
-    (void)state;
     start_among("", 1);
     pthread_t thread;
     assert_int_equal(pthread_create(&thread, nullptr, run_leave, nullptr), 0);
@@ -383,9 +365,8 @@ static void member_that_leaves_accepts_no_weight(void **state)
 }
 
 /* Beside a Go registry, that error makes the member leave first and wait afterwards. */
-static void rejected_weights_are_undone_so_that_a_drain_is_rejected_too(void **state)
+static void rejected_weights_are_undone_so_that_a_drain_is_rejected_too(void **)
 {
-    (void)state;
     start_among("a", PATIENT_MS);
     assert_int_equal(rf_runner_set_weight(runner, WEIGHT, false, nullptr), 0);
     seen.announce_code = seen.weight_code = -EPERM;
@@ -394,18 +375,16 @@ static void rejected_weights_are_undone_so_that_a_drain_is_rejected_too(void **s
     assert_int_equal(rf_runner_leave(runner, PATIENT_MS), -EPERM);
 }
 
-static void members_that_all_stop_wait_for_nothing(void **state)
+static void members_that_all_stop_wait_for_nothing(void **)
 {
-    (void)state;
     start_among("a", PATIENT_MS);
     put("a", WEIGHT, 0);
     assert_int_equal(end_stop(begin_stop()), 0);
     assert_int_equal(seen.calls['a'], 0);
 }
 
-static void next_owner_is_the_owner_after_the_change(void **state)
+static void next_owner_is_the_owner_after_the_change(void **)
 {
-    (void)state;
     struct regfast_reader *reader;
     struct regfast_owner owner;
     char predicted[KEYS_COUNT];
@@ -440,9 +419,8 @@ static void assert_refused(struct regfast_register_options options, const char *
     assert_non_null(strstr(error, text));
 }
 
-static void wrong_options_are_named(void **state)
+static void wrong_options_are_named(void **)
 {
-    (void)state;
     struct regfast_client *other;
     struct regfast_register_options options = {.group = "web", .handover_send = send_keys};
     assert_refused(options, "handover_watch is NULL");

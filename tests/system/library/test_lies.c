@@ -94,9 +94,8 @@ static void converse(int fd)
     }
 }
 
-static void *serve(void *unused)
+static void *serve(void *)
 {
-    (void)unused;
     while (!atomic_load(&liar.is_done)) {
         struct pollfd entry = {.fd = liar.listener, .events = POLLIN};
         if (poll(&entry, 1, POLL_MS) > 0) {
@@ -187,19 +186,15 @@ static int put_error(const struct rf_wire_header *request, uint8_t status, const
 
 /* ---- lies ---- */
 
-static int send_html(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_html(unsigned, const struct rf_wire_header *, uint8_t *out)
 {
-    (void)index;
-    (void)request;
     return sprintf((char *)out, "HTTP/1.1 400 Bad Request\r\n\r\n");
 }
 
 /* What a gRPC server says first: an HTTP/2 frame SETTINGS. */
-static int send_http2(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_http2(unsigned, const struct rf_wire_header *, uint8_t *out)
 {
     static const uint8_t settings[] = {0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 5, 0, 0, 64, 0};
-    (void)index;
-    (void)request;
     memcpy(out, settings, sizeof(settings));
     return sizeof(settings);
 }
@@ -213,18 +208,16 @@ static int send_oversize(unsigned index, const struct rf_wire_header *request, u
     return RF_WIRE_HEADER_SIZE;
 }
 
-static int send_other_id(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_other_id(unsigned, const struct rf_wire_header *request, uint8_t *out)
 {
-    (void)index;
     struct rf_wire_header other = *request;
     other.request_id ^= 1;
     return put_owner(&other, out);
 }
 
-static int send_other_op(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_other_op(unsigned, const struct rf_wire_header *request, uint8_t *out)
 {
     int size = put_owner(request, out);
-    (void)index;
     out[4] = RF_WIRE_PING;
     return size;
 }
@@ -236,68 +229,53 @@ static int send_reserved(unsigned index, const struct rf_wire_header *request, u
     return size;
 }
 
-static int send_too_much(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_too_much(unsigned, const struct rf_wire_header *request, uint8_t *out)
 {
-    (void)index;
     int size = put_owner(request, out);
     out[size] = 'x';
     return size + 1;
 }
 
-static int send_control_characters(unsigned index, const struct rf_wire_header *request,
-                                   uint8_t *out)
+static int send_control_characters(unsigned, const struct rf_wire_header *request, uint8_t *out)
 {
-    (void)index;
     struct rf_wire_owner owner = {rf_slice("web\x1b[2J", 7), RF_SLICE("a")};
     return (int)rf_wire_match_reply_encode(out, OUT_SIZE, request->request_id, 7, &owner);
 }
 
-static int send_half(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_half(unsigned, const struct rf_wire_header *request, uint8_t *out)
 {
-    (void)index;
     return (put_owner(request, out) / 2) | CLOSE_AFTER;
 }
 
-static int send_goodbye(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_goodbye(unsigned, const struct rf_wire_header *, uint8_t *)
 {
-    (void)index;
-    (void)request;
-    (void)out;
     return CLOSE_AFTER;
 }
 
-static int send_nothing(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_nothing(unsigned, const struct rf_wire_header *, uint8_t *)
 {
-    (void)index;
-    (void)request;
-    (void)out;
     return HANG;
 }
 
-static int send_version(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_version(unsigned, const struct rf_wire_header *, uint8_t *out)
 {
     const struct rf_wire_header none = {.op = RF_WIRE_NONE};
-    (void)index;
-    (void)request;
     return put_error(&none, RF_WIRE_UNSUPPORTED, "protocol version 1: expected 2", out) |
            CLOSE_AFTER;
 }
 
-static int send_shutdown(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_shutdown(unsigned, const struct rf_wire_header *request, uint8_t *out)
 {
-    (void)index;
     return put_error(request, RF_WIRE_UNAVAILABLE, "shutting down", out);
 }
 
-static int send_internal(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_internal(unsigned, const struct rf_wire_header *request, uint8_t *out)
 {
-    (void)index;
     return put_error(request, RF_WIRE_INTERNAL, "bell \a and\nline", out);
 }
 
-static int send_unknown_status(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_unknown_status(unsigned, const struct rf_wire_header *request, uint8_t *out)
 {
-    (void)index;
     return put_error(request, 77, "", out);
 }
 
@@ -308,9 +286,8 @@ static int send_goodbye_once(unsigned index, const struct rf_wire_header *reques
 
 /* ---- tests ---- */
 
-static void lies_that_are_no_reply_are_malformed_and_not_asked_again(void **state)
+static void lies_that_are_no_reply_are_malformed_and_not_asked_again(void **)
 {
-    (void)state;
     refused(send_other_id, RF_EMALFORMED, "reply with id", 1);
     refused(send_other_op, RF_EMALFORMED, "reply of operation 7 to a request of operation 1", 1);
     refused(send_too_much, RF_EMALFORMED, "1 bytes after the reply", 1);
@@ -319,9 +296,8 @@ static void lies_that_are_no_reply_are_malformed_and_not_asked_again(void **stat
     refused_after_an_answer(send_oversize, RF_ELIMIT, "reply of 4294967307 bytes: allowed 1048576");
 }
 
-static void lies_of_lost_connections_are_asked_again_once(void **state)
+static void lies_of_lost_connections_are_asked_again_once(void **)
 {
-    (void)state;
     refused(send_half, REGFAST_EUNAVAILABLE, "connection lost within a reply", 2);
     refused(send_goodbye, REGFAST_EUNAVAILABLE, "connection lost before the reply", 2);
     refused(send_goodbye, REGFAST_EUNAVAILABLE, "; check that this is a registry's client port", 2);
@@ -332,9 +308,8 @@ static void lies_of_lost_connections_are_asked_again_once(void **state)
     stop_server();
 }
 
-static void lies_of_servers_are_distinguished_from_the_client(void **state)
+static void lies_of_servers_are_distinguished_from_the_client(void **)
 {
-    (void)state;
     refused(send_version, REGFAST_EVERSION, "protocol version 1: expected 2", 1);
     refused(send_internal, -EREMOTEIO, "bell ? and?line", 1);
     refused(send_unknown_status, -EREMOTEIO, "unknown status", 1);
@@ -351,9 +326,8 @@ static int send_owner_once(unsigned index, const struct rf_wire_header *request,
 }
 
 /* Asking a busy registry again would only make it slower. */
-static void lies_of_silence_after_an_answer_get_the_entire_timeout(void **state)
+static void lies_of_silence_after_an_answer_get_the_entire_timeout(void **)
 {
-    (void)state;
     start_with(send_owner_once, CALL_TIMEOUT_MS);
     assert_int_equal(ask(), 0);
     assert_int_equal(ask(), -ETIMEDOUT);
@@ -362,9 +336,8 @@ static void lies_of_silence_after_an_answer_get_the_entire_timeout(void **state)
 }
 
 /* Answers calls, but no watch. */
-static int send_owners_only(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_owners_only(unsigned, const struct rf_wire_header *request, uint8_t *out)
 {
-    (void)index;
     switch (request->op) {
     case RF_WIRE_MATCH:
         return put_owner(request, out);
@@ -375,9 +348,8 @@ static int send_owners_only(unsigned index, const struct rf_wire_header *request
     }
 }
 
-static void lies_about_what_is_watched_are_nothing_against_calls(void **state)
+static void lies_about_what_is_watched_are_nothing_against_calls(void **)
 {
-    (void)state;
     struct regfast_watch *watch;
     start(send_owners_only);
     assert_int_equal(ask(), 0);
@@ -391,9 +363,8 @@ static void lies_about_what_is_watched_are_nothing_against_calls(void **state)
     stop_server();
 }
 
-static void lies_of_silence_end_at_the_time_out(void **state)
+static void lies_of_silence_end_at_the_time_out(void **)
 {
-    (void)state;
     start_with(send_nothing, CALL_TIMEOUT_MS);
     uint64_t begin_ms = now_ms();
     assert_int_equal(ask(), -ETIMEDOUT);
@@ -402,9 +373,8 @@ static void lies_of_silence_end_at_the_time_out(void **state)
     stop_server();
 }
 
-static void lies_of_silence_leave_each_submitted_request_its_time(void **state)
+static void lies_of_silence_leave_each_submitted_request_its_time(void **)
 {
-    (void)state;
     constexpr int COUNT = 4;
     constexpr int APART_MS = CALL_TIMEOUT_MS / 5;
     struct regfast_owner owner;
@@ -434,9 +404,8 @@ static void lies_of_silence_leave_each_submitted_request_its_time(void **state)
     stop_server();
 }
 
-static void lies_of_silence_to_heartbeats_are_no_time_out_of_a_call(void **state)
+static void lies_of_silence_to_heartbeats_are_no_time_out_of_a_call(void **)
 {
-    (void)state;
     const struct regfast_options options = {
         .size = sizeof(options), .call_timeout_ms = 60 * 1000, .heartbeat_ms = 20};
     struct regfast_watch *watch;
@@ -459,9 +428,8 @@ static void *ask_from_thread(void *unused)
     return code < 0 ? unused : client;
 }
 
-static void lies_of_silence_to_one_thread_keep_no_other_from_the_client(void **state)
+static void lies_of_silence_to_one_thread_keep_no_other_from_the_client(void **)
 {
-    (void)state;
     const struct regfast_options options = {
         .size = sizeof(options), .call_timeout_ms = 60 * 1000, .background = 1};
     struct regfast_owner owner;
@@ -513,9 +481,8 @@ static void answered_by_another_than(const char *registry)
     served_stop(&served);
 }
 
-static void lies_of_other_servers_count_as_registries_that_are_not_there(void **state)
+static void lies_of_other_servers_count_as_registries_that_are_not_there(void **)
 {
-    (void)state;
     static lie *const transmits[] = {send_html, send_http2};
     refused(send_html, REGFAST_EUNAVAILABLE,
             "the peer is not a regfast registry: it sent 'HTTP/1.1 400'; use a registry's", 2);
@@ -531,18 +498,16 @@ static void lies_of_other_servers_count_as_registries_that_are_not_there(void **
     }
 }
 
-static void lies_of_silence_leave_time_for_another_registry(void **state)
+static void lies_of_silence_leave_time_for_another_registry(void **)
 {
-    (void)state;
     start(send_nothing);
     answered_by_another_than(liar.addr);
     stop_server();
 }
 
 /* A listener whose queue is full drops what asks for a connection, as a dead host does. */
-static void lies_of_a_host_that_is_gone_leave_time_for_another_registry(void **state)
+static void lies_of_a_host_that_is_gone_leave_time_for_another_registry(void **)
 {
-    (void)state;
     constexpr int QUEUE_MAX = 16;
     constexpr int CONNECT_MS = 200;
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -572,11 +537,10 @@ static void lies_of_a_host_that_is_gone_leave_time_for_another_registry(void **s
     close(listener);
 }
 
-static int send_two_owners(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_two_owners(unsigned, const struct rf_wire_header *request, uint8_t *out)
 {
     struct rf_wire_list list;
     struct rf_wire_owner owner = {RF_SLICE("web-1"), RF_SLICE("a")};
-    (void)index;
     if (rf_wire_owners_reply_begin(&list, out, OUT_SIZE, (enum rf_wire_op)request->op,
                                    request->request_id, 1) < 0 ||
         rf_wire_owners_reply_add(&list, &owner) < 0 ||
@@ -586,9 +550,8 @@ static int send_two_owners(unsigned index, const struct rf_wire_header *request,
     return (int)rf_wire_list_end(&list, false);
 }
 
-static void lies_about_the_number_of_owners_do_not_overrun_the_answer(void **state)
+static void lies_about_the_number_of_owners_do_not_overrun_the_answer(void **)
 {
-    (void)state;
     const struct regfast_key keys[] = {{"a", 1}, {"b", 1}, {"c", 1}};
     struct regfast_owner *owner = malloc(sizeof(*owner)); /* one: writing a second is seen */
     struct regfast_owner owners[3];
@@ -619,9 +582,8 @@ static int put_page(const struct rf_wire_header *request, uint64_t version, cons
     return (int)rf_wire_list_end(&list, true);
 }
 
-static int send_same_page(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_same_page(unsigned, const struct rf_wire_header *request, uint8_t *out)
 {
-    (void)index;
     return put_page(request, 1, "b", out);
 }
 
@@ -631,17 +593,15 @@ static int send_new_versions(unsigned index, const struct rf_wire_header *reques
 }
 
 /* The library checks a lease as the registry does, so only another release could answer this. */
-static int reject_lease(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int reject_lease(unsigned, const struct rf_wire_header *request, uint8_t *out)
 {
-    (void)index;
     const struct rf_wire_lease_reply reply = {.result = RF_WIRE_LEASE_INVALID,
                                               .message = RF_SLICE("the weight is too large")};
     return (int)rf_wire_lease_reply_encode(out, request->op, request->request_id, &reply);
 }
 
-static void a_lease_that_all_registries_reject_ends_the_registration(void **state)
+static void a_lease_that_all_registries_reject_ends_the_registration(void **)
 {
-    (void)state;
     start(reject_lease);
     const struct regfast_lease_options lease = {.size = sizeof(lease)};
     const struct regfast_register_options options = {.size = sizeof(options),
@@ -659,9 +619,8 @@ static void a_lease_that_all_registries_reject_ends_the_registration(void **stat
     stop_server();
 }
 
-static void lies_in_pages_do_not_make_a_client_read_for_ever(void **state)
+static void lies_in_pages_do_not_make_a_client_read_for_ever(void **)
 {
-    (void)state;
     struct regfast_member_list *list = nullptr;
     start(send_same_page);
     assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), RF_EMALFORMED);
@@ -705,9 +664,8 @@ static int send_changing_update(unsigned index, const struct rf_wire_header *req
     return size + put_update(4, false, "e", false, out + size);
 }
 
-static void a_list_from_a_watch_has_the_last_change_of_each_member(void **state)
+static void a_list_from_a_watch_has_the_last_change_of_each_member(void **)
 {
-    (void)state;
     struct regfast_member_list *list;
     start(send_changing_update);
     assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), 0);
@@ -721,9 +679,8 @@ static void a_list_from_a_watch_has_the_last_change_of_each_member(void **state)
     stop_server();
 }
 
-static void lies_in_options_and_registries_are_refused(void **state)
+static void lies_in_options_and_registries_are_refused(void **)
 {
-    (void)state;
     struct regfast_client *none = nullptr;
     struct regfast_options options = {.size = sizeof(options) - 1};
     assert_int_equal(regfast_open("h:1", &options, &none, error, sizeof(error)), -EINVAL);

@@ -49,24 +49,22 @@ static void make_network(void)
     assert_true(fd >= 0);
     assert_int_equal(write(fd, hosts, sizeof(hosts) - 1), sizeof(hosts) - 1);
     (void)close(fd);
-    (void)snprintf(command, sizeof(command), "mount --bind %s /etc/hosts", path);
+    snprintf(command, sizeof(command), "mount --bind %s /etc/hosts", path);
     run(command);
     (void)unlink(path); /* it stays until this program's mounts end */
     run("nft 'add table ip t; add chain ip t in { type filter hook input priority 0; };"
         " add rule ip t in ip daddr 127.0.0.11-127.0.0.13 drop'");
 }
 
-static int begin(void **state)
+static int begin(void **)
 {
-    (void)state;
     make_network();
     served_begin(&served, "127.0.0.20:0");
     return 0;
 }
 
-static int end(void **state)
+static int end(void **)
 {
-    (void)state;
     served_stop(&served);
     return 0;
 }
@@ -76,7 +74,7 @@ static void open_client(const char *host)
 {
     const struct regfast_options options = {.size = sizeof(options), .in_order = 1};
     char registry[40];
-    (void)snprintf(registry, sizeof(registry), "%s%s", host, strchr(served.addr, ':'));
+    snprintf(registry, sizeof(registry), "%s%s", host, strchr(served.addr, ':'));
     assert_int_equal(regfast_open(registry, &options, &client, error, sizeof(error)), 0);
 }
 
@@ -91,9 +89,8 @@ static uint64_t ask_ms(void)
     return served_now_ms() - begin_ms;
 }
 
-static void name_with_three_silent_addresses_is_reached_and_the_good_one_remembered(void **state)
+static void name_with_three_silent_addresses_is_reached_and_the_good_one_remembered(void **)
 {
-    (void)state;
     open_client("silent.test");
     uint64_t first_ms = ask_ms();
     served_stop(&served);
@@ -130,9 +127,8 @@ static pid_t start_web_server(void)
     return process;
 }
 
-static void name_that_has_another_program_at_its_first_address_is_reached(void **state)
+static void name_that_has_another_program_at_its_first_address_is_reached(void **)
 {
-    (void)state;
     pid_t web_server = start_web_server();
     open_client("other.test");
     (void)ask_ms();
@@ -160,16 +156,15 @@ static int find_connection(unsigned *ret_port)
     return -1;
 }
 
-static void connection_that_a_firewall_has_dropped_costs_half_of_the_time(void **state)
+static void connection_that_a_firewall_has_dropped_costs_half_of_the_time(void **)
 {
-    (void)state;
     constexpr int IDLE_MS = 1100;
     char command[80];
     unsigned port;
     open_client("127.0.0.20");
     (void)ask_ms();
     (void)find_connection(&port);
-    (void)snprintf(command, sizeof(command), "nft add rule ip t in tcp sport %u drop", port);
+    snprintf(command, sizeof(command), "nft add rule ip t in tcp sport %u drop", port);
     run(command);
     served_sleep_ms(IDLE_MS);
     uint64_t lost_ms = ask_ms();
@@ -179,9 +174,8 @@ static void connection_that_a_firewall_has_dropped_costs_half_of_the_time(void *
 }
 
 /* What the registries say of their addresses leads nowhere, as behind a port forward. */
-static void calls_after_a_cut_do_not_try_what_was_discovered_first(void **state)
+static void calls_after_a_cut_do_not_try_what_was_discovered_first(void **)
 {
-    (void)state;
     constexpr int CUTS_COUNT = 5;
     constexpr int SILENT_COUNT = 3;
     const struct regfast_options options = {.size = sizeof(options)};
@@ -189,8 +183,8 @@ static void calls_after_a_cut_do_not_try_what_was_discovered_first(void **state)
     assert_int_equal(regfast_open(served.addr, &options, &client, error, sizeof(error)), 0);
     for (int i = 0; i < SILENT_COUNT; i++) {
         char text[2][32];
-        (void)snprintf(text[0], sizeof(text[0]), "r-%d", i);
-        (void)snprintf(text[1], sizeof(text[1]), "127.0.0.%d:9800", 11 + i);
+        snprintf(text[0], sizeof(text[0]), "r-%d", i);
+        snprintf(text[1], sizeof(text[1]), "127.0.0.%d:9800", 11 + i);
         served_put(&served, "registry-group", text[0], text[1], 1000, RF_MEMBER_ALIVE);
     }
     served_publish(&served);

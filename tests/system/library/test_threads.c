@@ -44,7 +44,7 @@ static int open_unanswered_client(uint32_t timeout_ms)
     char address[32];
     uint16_t port;
     const int fd = listen_on_loopback(&port);
-    (void)snprintf(address, sizeof(address), "127.0.0.1:%u", port);
+    snprintf(address, sizeof(address), "127.0.0.1:%u", port);
     open_client(address, timeout_ms);
     return fd;
 }
@@ -87,14 +87,12 @@ static void expect_results(int code)
     }
 }
 
-static void ignore_signal(int number)
+static void ignore_signal(int)
 {
-    (void)number;
 }
 
-static void queued_calls_get_their_own_answers_despite_signals(void **state)
+static void queued_calls_get_their_own_answers_despite_signals(void **)
 {
-    (void)state;
     const struct sigaction action = {.sa_handler = ignore_signal};
     assert_int_equal(sigaction(SIGUSR1, &action, nullptr), 0);
     served_begin(&served, nullptr);
@@ -109,9 +107,8 @@ static void queued_calls_get_their_own_answers_despite_signals(void **state)
     served_stop(&served);
 }
 
-static void queued_calls_time_out_while_the_client_is_locked(void **state)
+static void queued_calls_time_out_while_the_client_is_locked(void **)
 {
-    (void)state;
     const int fd = open_unanswered_client(20);
     assert_int_equal(rf_client_enter(client, UINT64_MAX, nullptr), 0);
     start_callers();
@@ -123,9 +120,8 @@ static void queued_calls_time_out_while_the_client_is_locked(void **state)
 }
 
 /* Closing races with the background thread, so it finds the calls queued in some rounds. */
-static void closing_fails_queued_and_pending_calls(void **state)
+static void closing_fails_queued_and_pending_calls(void **)
 {
-    (void)state;
     for (int i = 0; i < 20; i++) {
         const int fd = open_unanswered_client(10 * TIMEOUT_MS);
         queue_callers();
@@ -145,9 +141,8 @@ static void *process_until(void *is_done)
     return nullptr;
 }
 
-static void an_event_loop_on_the_same_client_loses_no_wakeup(void **state)
+static void an_event_loop_on_the_same_client_loses_no_wakeup(void **)
 {
-    (void)state;
     pthread_t thread;
     atomic_bool is_done = false;
     served_begin(&served, nullptr);
@@ -163,9 +158,8 @@ static void an_event_loop_on_the_same_client_loses_no_wakeup(void **state)
     served_stop(&served);
 }
 
-static void canceled_callers_finish_their_calls(void **state)
+static void canceled_callers_finish_their_calls(void **)
 {
-    (void)state;
     const int fd = open_unanswered_client(10 * TIMEOUT_MS);
     queue_callers();
     rf_client_leave(client);
@@ -244,9 +238,8 @@ static void *call_while_canceled(void *ret_cancel_state)
     return nullptr;
 }
 
-static void calls_are_not_cancellation_points(void **state)
+static void calls_are_not_cancellation_points(void **)
 {
-    (void)state;
     pthread_t thread;
     void *result;
     int cancel_state = PTHREAD_CANCEL_DISABLE;

@@ -50,7 +50,7 @@ static void open_client(const char *registries, bool background, bool discover)
 static void open_client_of_both(bool background)
 {
     char registries[80];
-    (void)snprintf(registries, sizeof(registries), "%s,%s", first.addr, second.addr);
+    snprintf(registries, sizeof(registries), "%s,%s", first.addr, second.addr);
     open_client(registries, background, false);
 }
 
@@ -140,9 +140,8 @@ static void put_two_more(struct served *served)
 
 /* ---- tests ---- */
 
-static void watch_knows_what_the_registry_knows_and_what_changes(void **state)
+static void watch_knows_what_the_registry_knows_and_what_changes(void **)
 {
-    (void)state;
     struct regfast_member_list *list = nullptr;
     struct regfast_member_list *asked;
     served_begin(&first, nullptr);
@@ -176,9 +175,8 @@ static void watch_knows_what_the_registry_knows_and_what_changes(void **state)
 }
 
 /* A second client shows when the registry has sent each update. */
-static void updates_that_have_arrived_are_published_together(void **state)
+static void updates_that_have_arrived_are_published_together(void **)
 {
-    (void)state;
     constexpr int CHANGES = 20;
     served_begin(&first, nullptr);
     open_client(first.addr, false, false);
@@ -207,9 +205,8 @@ static void updates_that_have_arrived_are_published_together(void **state)
     served_stop(&first);
 }
 
-static void watch_is_kept_current_by_calls_and_by_an_event_loop(void **state)
+static void watch_is_kept_current_by_calls_and_by_an_event_loop(void **)
 {
-    (void)state;
     struct regfast_owner owner;
     served_begin(&first, nullptr);
     open_client(first.addr, false, false);
@@ -231,9 +228,8 @@ static void watch_is_kept_current_by_calls_and_by_an_event_loop(void **state)
 }
 
 /* What came while nobody looked was in time. */
-static void watch_outlives_a_program_that_polls_late(void **state)
+static void watch_outlives_a_program_that_polls_late(void **)
 {
-    (void)state;
     constexpr int SLOW_HEARTBEAT_MS = 400;
     const struct regfast_options options = {.size = sizeof(options),
                                             .heartbeat_ms = SLOW_HEARTBEAT_MS};
@@ -250,9 +246,8 @@ static void watch_outlives_a_program_that_polls_late(void **state)
     served_stop(&first);
 }
 
-static void watch_goes_on_with_another_registry_when_its_own_ends(void **state)
+static void watch_goes_on_with_another_registry_when_its_own_ends(void **)
 {
-    (void)state;
     served_begin(&first, nullptr);
     served_begin(&second, nullptr);
     open_client_of_both(true);
@@ -267,9 +262,8 @@ static void watch_goes_on_with_another_registry_when_its_own_ends(void **state)
     served_stop(&second);
 }
 
-static void watch_answers_while_every_registry_is_gone_and_goes_on_when_one_is_back(void **state)
+static void watch_answers_while_every_registry_is_gone_and_goes_on_when_one_is_back(void **)
 {
-    (void)state;
     struct regfast_reader *reader;
     struct regfast_owner before;
     struct regfast_owner after;
@@ -296,9 +290,8 @@ static void watch_answers_while_every_registry_is_gone_and_goes_on_when_one_is_b
 }
 
 /* The second one has just started and knows no members. */
-static void watch_is_not_emptied_by_a_registry_that_knows_less(void **state)
+static void watch_is_not_emptied_by_a_registry_that_knows_less(void **)
 {
-    (void)state;
     struct rf_error err;
     struct regfast_reader *reader;
     struct regfast_owner owner;
@@ -317,10 +310,10 @@ static void watch_is_not_emptied_by_a_registry_that_knows_less(void **state)
     assert_int_equal(regfast_watch_wait(watch, status().updates, 1, error, sizeof(error)),
                      -ETIMEDOUT);
     char expected[REGFAST_ERROR_SIZE];
-    (void)snprintf(expected, sizeof(expected),
-                   "watch of group 'web': no update in time; not applied: %s: group 'web' is "
-                   "unknown there; the registry may have just started",
-                   second.addr);
+    snprintf(expected, sizeof(expected),
+             "watch of group 'web': no update in time; not applied: %s: group 'web' is "
+             "unknown there; the registry may have just started",
+             second.addr);
     assert_string_equal(error, expected);
     served_put_standard(&second);
     served_publish(&second);
@@ -331,9 +324,8 @@ static void watch_is_not_emptied_by_a_registry_that_knows_less(void **state)
     served_stop(&second);
 }
 
-static void watch_believes_a_registry_with_other_members(void **state)
+static void watch_believes_a_registry_with_other_members(void **)
 {
-    (void)state;
     struct rf_error err;
     served_begin(&first, nullptr);
     open_client(first.addr, false, false);
@@ -355,9 +347,8 @@ static void *wait_shortly(void *context)
     return context;
 }
 
-static void watch_is_waited_for_no_longer_while_another_thread_has_the_client(void **state)
+static void watch_is_waited_for_no_longer_while_another_thread_has_the_client(void **)
 {
-    (void)state;
     pthread_t thread;
     struct timespec end;
     served_begin(&first, nullptr);
@@ -377,9 +368,8 @@ static void watch_is_waited_for_no_longer_while_another_thread_has_the_client(vo
     served_stop(&first);
 }
 
-static void watch_of_a_group_that_is_not_there_knows_that_and_when_it_comes(void **state)
+static void watch_of_a_group_that_is_not_there_knows_that_and_when_it_comes(void **)
 {
-    (void)state;
     struct regfast_reader *reader;
     struct regfast_owner owner;
     served_begin(&first, nullptr);
@@ -401,9 +391,8 @@ static void watch_of_a_group_that_is_not_there_knows_that_and_when_it_comes(void
 }
 
 /* A connection can have 256 watches, ended ones included; a client, 256 at a time. */
-static void watches_are_255_at_a_time_and_any_number_in_turn(void **state)
+static void watches_are_255_at_a_time_and_any_number_in_turn(void **)
 {
-    (void)state;
     static struct regfast_watch *watches[REGFAST_WATCHES_MAX];
     struct regfast_watch *one_more = nullptr;
     char group[16];
@@ -419,7 +408,7 @@ static void watches_are_255_at_a_time_and_any_number_in_turn(void **state)
     assert_int_equal(regfast_watch_wait(watch, 0, TIMEOUT_MS, error, sizeof(error)), 0);
     answers_as(&first);
     for (int i = 1; i < REGFAST_WATCHES_MAX; i++) {
-        (void)snprintf(group, sizeof(group), "group-%d", i);
+        snprintf(group, sizeof(group), "group-%d", i);
         assert_int_equal(regfast_watch(client, group, &watches[i], error, sizeof(error)), 0);
     }
     assert_int_equal(regfast_watch(client, "more", &one_more, error, sizeof(error)),
@@ -433,9 +422,8 @@ static void watches_are_255_at_a_time_and_any_number_in_turn(void **state)
     served_stop(&first);
 }
 
-static void watch_discovers_registries_and_uses_them(void **state)
+static void watch_discovers_registries_and_uses_them(void **)
 {
-    (void)state;
     served_begin(&first, nullptr);
     served_begin(&second, nullptr);
     served_put(&first, "registry-group", "r1", first.addr, 1, RF_MEMBER_ALIVE);
@@ -465,15 +453,14 @@ static void put_others(char first_letter, uint16_t port, enum rf_member_state me
     for (int i = 0; i < OTHERS_COUNT; i++) {
         char id[16];
         char addr[32];
-        (void)snprintf(id, sizeof(id), "%c-%d", first_letter, i);
-        (void)snprintf(addr, sizeof(addr), "127.0.0.1:%d", port + i);
+        snprintf(id, sizeof(id), "%c-%d", first_letter, i);
+        snprintf(addr, sizeof(addr), "127.0.0.1:%d", port + i);
         served_put(&first, "registry-group", id, addr, 1, member_state);
     }
 }
 
-static void watch_discovers_registries_that_replace_as_many(void **state)
+static void watch_discovers_registries_that_replace_as_many(void **)
 {
-    (void)state;
     served_begin(&first, nullptr);
     put_others('a', 1, RF_MEMBER_ALIVE);
     served_publish(&first);
@@ -586,7 +573,7 @@ static void pretender_start(struct pretender *pretender, enum manner manner)
     atomic_store(&pretender->is_done, false);
     atomic_store(&pretender->accepted_count, 0);
     pretender->listener = listen_on_loopback(&port);
-    (void)snprintf(pretender->addr, sizeof(pretender->addr), "127.0.0.1:%u", port);
+    snprintf(pretender->addr, sizeof(pretender->addr), "127.0.0.1:%u", port);
     assert_int_equal(pthread_create(&pretender->thread, nullptr, run_pretender, pretender), 0);
 }
 
@@ -604,7 +591,7 @@ static void leaves_one_that(enum manner manner)
     char registries[80];
     pretender_start(&pretender, manner);
     served_begin(&second, nullptr);
-    (void)snprintf(registries, sizeof(registries), "%s,%s", pretender.addr, second.addr);
+    snprintf(registries, sizeof(registries), "%s,%s", pretender.addr, second.addr);
     open_client(registries, false, false);
     eventually(is_live_at_second);
     answers_as(&second);
@@ -614,33 +601,28 @@ static void leaves_one_that(enum manner manner)
     pretender_stop(&pretender);
 }
 
-static void watch_leaves_a_registry_that_accepts_and_says_nothing(void **state)
+static void watch_leaves_a_registry_that_accepts_and_says_nothing(void **)
 {
-    (void)state;
     leaves_one_that(SILENT);
 }
 
-static void watch_leaves_a_registry_that_trickles(void **state)
+static void watch_leaves_a_registry_that_trickles(void **)
 {
-    (void)state;
     leaves_one_that(TRICKLES);
 }
 
-static void watch_leaves_a_registry_that_falls_silent(void **state)
+static void watch_leaves_a_registry_that_falls_silent(void **)
 {
-    (void)state;
     leaves_one_that(SENDS_ONCE);
 }
 
-static void watch_leaves_a_registry_that_sends_half(void **state)
+static void watch_leaves_a_registry_that_sends_half(void **)
 {
-    (void)state;
     leaves_one_that(SENDS_HALF);
 }
 
-static void watch_leaves_a_registry_whose_digest_is_wrong_and_counts_it(void **state)
+static void watch_leaves_a_registry_whose_digest_is_wrong_and_counts_it(void **)
 {
-    (void)state;
     static struct pretender pretender;
     leaves_one_that(SENDS_WRONG);
     pretender_start(&pretender, SENDS_WRONG);
@@ -657,15 +639,13 @@ static void watch_leaves_a_registry_whose_digest_is_wrong_and_counts_it(void **s
     pretender_stop(&pretender);
 }
 
-static void watch_leaves_a_server_that_is_no_registry(void **state)
+static void watch_leaves_a_server_that_is_no_registry(void **)
 {
-    (void)state;
     leaves_one_that(SPEAKS_HTTP);
 }
 
-static void watch_misused_says_so(void **state)
+static void watch_misused_says_so(void **)
 {
-    (void)state;
     struct regfast_watch *none = nullptr;
     struct regfast_reader *reader;
     struct regfast_member_list *list;
@@ -706,13 +686,12 @@ static void enter_at_table(bool is_complete)
     }
 }
 
-static void watch_allows_calls_forks_and_closing_while_it_builds_its_table(void **state)
+static void watch_allows_calls_forks_and_closing_while_it_builds_its_table(void **)
 {
-    (void)state;
     assert_int_equal(served_start(&first, nullptr, RF_IO_EPOLL, nullptr), 0);
     for (int i = 0; i < 2000; i++) {
         char id[16];
-        (void)snprintf(id, sizeof(id), "m%d", i);
+        snprintf(id, sizeof(id), "m%d", i);
         served_put(&first, "web", id, "h:1", 1000, RF_MEMBER_ALIVE);
     }
     served_publish(&first);

@@ -71,9 +71,8 @@ static void await_ring(struct regfast_watch *of, uint64_t count)
     CHECK(status->size == sizeof(*status) && status->resyncs == 0);
 }
 
-static int send_nothing(void *context, const struct regfast_transfer *transfer)
+static int send_nothing(void *, const struct regfast_transfer *transfer)
 {
-    (void)context;
     CHECK(strcmp(transfer->addr, "10.0.0.1:80") == 0 && transfer->timeout_ms > 0);
     CHECK(regfast_transfer_includes(transfer, "k", 1) >= 0);
     transfers_count++;
@@ -277,10 +276,8 @@ static void check_fork_without_thread(const char *registry, struct regfast_regis
     close_watch();
 }
 
-static int pack_nothing(void *context, const struct regfast_keys *set,
-                        struct regfast_message *message)
+static int pack_nothing(void *, const struct regfast_keys *set, struct regfast_message *message)
 {
-    (void)context;
     return set != nullptr && message->timeout_ms > 0 ? 0 : -EINVAL;
 }
 
@@ -290,9 +287,8 @@ static int install_nothing(void *context, const void *key, size_t key_size, cons
     return context == key || key_size + value_size == 0 || value == nullptr ? -EINVAL : 0;
 }
 
-static void drop_nothing(void *context, const struct regfast_keys *set)
+static void drop_nothing(void *, const struct regfast_keys *set)
 {
-    (void)context;
     CHECK(regfast_keys_share(set) > 0);
 }
 

@@ -42,7 +42,7 @@ struct rf_gossip *fake_gossip_new(void)
     RF_ASSERT(gossip != nullptr);
     gossip->fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     RF_ASSERT(gossip->fd >= 0);
-    (void)pthread_mutex_init(&gossip->mutex, nullptr); /* cannot fail on Linux */
+    pthread_mutex_init(&gossip->mutex, nullptr); /* cannot fail on Linux */
     gossip->last = &gossip->first;
     return gossip;
 }
@@ -54,16 +54,16 @@ void fake_gossip_free(struct rf_gossip *gossip)
         rf_gossip_event_free(event);
     }
     (void)close(gossip->fd);
-    (void)pthread_mutex_destroy(&gossip->mutex);
+    pthread_mutex_destroy(&gossip->mutex);
     free(gossip);
 }
 
 static void queue(struct rf_gossip *gossip, struct fake_event *fake)
 {
-    (void)pthread_mutex_lock(&gossip->mutex);
+    pthread_mutex_lock(&gossip->mutex);
     *gossip->last = fake;
     gossip->last = &fake->next;
-    (void)pthread_mutex_unlock(&gossip->mutex);
+    pthread_mutex_unlock(&gossip->mutex);
     (void)eventfd_write(gossip->fd, 1);
 }
 
@@ -79,9 +79,8 @@ static void push_to(struct rf_gossip *gossip, const char *group, const char *rep
     RF_ASSERT(fake->items != nullptr && fake->members != nullptr);
     for (unsigned i = 0; i < count; i++) {
         struct fake_member *member = &fake->members[i];
-        (void)snprintf(member->name, TEXT_SIZE, "%c%u", group[0] == 'w' ? 'm' : group[0],
-                       first + i);
-        (void)snprintf(member->addr, TEXT_SIZE, "h%u:80", first + i);
+        snprintf(member->name, TEXT_SIZE, "%c%u", group[0] == 'w' ? 'm' : group[0], first + i);
+        snprintf(member->addr, TEXT_SIZE, "h%u:80", first + i);
         member->tags[0] = (struct rf_gossip_tag){"group", group};
         member->tags[1] = (struct rf_gossip_tag){"addr", member->addr};
         member->tags[2] = (struct rf_gossip_tag){"replicas", replicas};
@@ -132,7 +131,7 @@ int rf_gossip_event_fd(const struct rf_gossip *gossip)
 struct rf_gossip_event *rf_gossip_event_next(struct rf_gossip *gossip)
 {
     eventfd_t count;
-    (void)pthread_mutex_lock(&gossip->mutex);
+    pthread_mutex_lock(&gossip->mutex);
     struct fake_event *fake = gossip->first;
     if (fake == nullptr) {
         (void)eventfd_read(gossip->fd, &count);
@@ -142,7 +141,7 @@ struct rf_gossip_event *rf_gossip_event_next(struct rf_gossip *gossip)
             gossip->last = &gossip->first;
         }
     }
-    (void)pthread_mutex_unlock(&gossip->mutex);
+    pthread_mutex_unlock(&gossip->mutex);
     return fake == nullptr ? nullptr : &fake->event;
 }
 
@@ -168,42 +167,37 @@ const char *rf_gossip_member_tag(const struct rf_gossip_member *member, const ch
 }
 
 /* The list is asked for only when memory was short: then it is for this, too. */
-int rf_gossip_members(struct rf_gossip *gossip, struct rf_gossip_members **ret_members)
+int rf_gossip_members(struct rf_gossip *gossip, struct rf_gossip_members **)
 {
-    (void)ret_members;
-    (void)pthread_mutex_lock(&gossip->mutex);
+    pthread_mutex_lock(&gossip->mutex);
     gossip->lists_asked++;
-    (void)pthread_mutex_unlock(&gossip->mutex);
+    pthread_mutex_unlock(&gossip->mutex);
     return -ENOMEM;
 }
 
 unsigned fake_gossip_lists_asked(struct rf_gossip *gossip)
 {
-    (void)pthread_mutex_lock(&gossip->mutex);
+    pthread_mutex_lock(&gossip->mutex);
     unsigned count = gossip->lists_asked;
-    (void)pthread_mutex_unlock(&gossip->mutex);
+    pthread_mutex_unlock(&gossip->mutex);
     return count;
 }
 
-void rf_gossip_members_free(struct rf_gossip_members *members)
+void rf_gossip_members_free(struct rf_gossip_members *)
 {
-    (void)members;
 }
 
 /* ---- what it counts: nothing ---- */
 
 RF_COUNTERS_INFO(rf_gossip_counters_info, RF_GOSSIP_COUNTERS);
 
-const struct rf_gossip_counters *rf_gossip_counters(const struct rf_gossip *gossip)
+const struct rf_gossip_counters *rf_gossip_counters(const struct rf_gossip *)
 {
-    (void)gossip;
     static const struct rf_gossip_counters none;
     return &none;
 }
 
-int rf_gossip_get_serf_stats(struct rf_gossip *gossip, struct rf_serf_stats *ret_stats)
+int rf_gossip_get_serf_stats(struct rf_gossip *, struct rf_serf_stats *)
 {
-    (void)gossip;
-    (void)ret_stats;
     return -ETIMEDOUT;
 }

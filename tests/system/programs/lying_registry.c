@@ -90,7 +90,7 @@ int main(void)
     RF_ASSERT(code == 0);
     code = getsockname(listener, (struct sockaddr *)&address, &size);
     RF_ASSERT(code == 0);
-    (void)printf("port=%u\n", ntohs(address.sin_port));
+    printf("port=%u\n", ntohs(address.sin_port));
     (void)fflush(stdout);
     while (true) {
         int fd = accept4(listener, nullptr, nullptr, SOCK_CLOEXEC);

@@ -59,7 +59,7 @@ static void fail(const char *what, const struct connection *connection)
 static size_t put_request(uint8_t *out, size_t size, uint32_t id)
 {
     char key[9];
-    (void)snprintf(key, sizeof(key), "%08x", id);
+    snprintf(key, sizeof(key), "%08x", id);
     return rf_wire_match_request_encode(out, size, id, rf_slice_text(group), rf_slice(key, 8));
 }
 

@@ -415,16 +415,13 @@ void *__wrap_malloc(size_t size)
                : __real_malloc(size);
 }
 
-static void count_complaint(void *context, enum rf_log_level level, const char *line)
+static void count_complaint(void *, enum rf_log_level, const char *line)
 {
-    (void)context;
-    (void)level;
     atomic_fetch_add(&complaints, strstr(line, "catalog_failed") != nullptr);
 }
 
-static void reconciler_thread_without_memory_tries_again_when_it_says(void **state)
+static void reconciler_thread_without_memory_tries_again_when_it_says(void **)
 {
-    (void)state;
     constexpr int EVENTS_COUNT = 60;
     struct fixture fixture = {.gossip = fake_gossip_new()};
     const struct rf_log log = {.level_max = RF_LOG_ERROR, .write = count_complaint};

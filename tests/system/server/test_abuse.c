@@ -111,9 +111,8 @@ static void join_clients(struct client *clients, int count)
 }
 
 /* One buffer for all of them: most receives find none, and are repeated. */
-static void server_with_too_few_buffers_answers_everything(void **state)
+static void server_with_too_few_buffers_answers_everything(void **)
 {
-    (void)state;
     constexpr int CLIENTS = 8;
     server.config.io_buffers_count = 1;
     server.config.workers = 1;
@@ -126,9 +125,8 @@ static void server_with_too_few_buffers_answers_everything(void **state)
     }
 }
 
-static void server_answers_one_request_beside_clients_with_256_in_flight(void **state)
+static void server_answers_one_request_beside_clients_with_256_in_flight(void **)
 {
-    (void)state;
     constexpr int CLIENTS = 3;
     constexpr int COUNT = 300;
     server.config.workers = 1;
@@ -153,9 +151,8 @@ static void server_answers_one_request_beside_clients_with_256_in_flight(void **
 
 /* What was received is answered in order and whole, with hundreds of requests in flight; then
  * comes the end. */
-static void server_stop_in_mid_load_tears_no_reply(void **state)
+static void server_stop_in_mid_load_tears_no_reply(void **)
 {
-    (void)state;
     constexpr int CLIENTS = 4;
     test_server_start(&server);
     struct client clients[CLIENTS];
@@ -177,9 +174,8 @@ static void reset(int fd)
 }
 
 /* Before, within and after each of preface, a request that is answered, and one that is not. */
-static void server_survives_a_reset_at_every_byte(void **state)
+static void server_survives_a_reset_at_every_byte(void **)
 {
-    (void)state;
     server.config.workers = 1;
     test_server_start(&server);
     uint8_t stream[RF_WIRE_PREFACE_SIZE + 2 * REQUEST_SIZE];

@@ -24,9 +24,8 @@ static const uint8_t backlog[BACKLOG_MAX];
 static struct rf_engine *engine;
 static struct rf_engine_socket connection;
 
-static int start_engine(void **state)
+static int start_engine(void **)
 {
-    (void)state;
     if (test_io == RF_IO_EPOLL) {
         return rf_engine_epoll_new(-1, &engine, nullptr);
     }
@@ -35,9 +34,8 @@ static int start_engine(void **state)
     return rf_engine_uring_new(-1, features, RF_ENGINE_BUFFERS_COUNT, &engine, nullptr);
 }
 
-static int end_engine(void **state)
+static int end_engine(void **)
 {
-    (void)state;
     rf_engine_free(engine);
     return 0;
 }
@@ -121,9 +119,8 @@ static bool close_ends(size_t size, enum peer peer, bool is_paused)
     return is_closed;
 }
 
-static void closed_socket_ends_whatever_is_unread_and_whatever_its_peer_does(void **state)
+static void closed_socket_ends_whatever_is_unread_and_whatever_its_peer_does(void **)
 {
-    (void)state;
     for (size_t size = 1; size <= BACKLOG_MAX; size *= 10) {
         for (enum peer peer = 0; peer < PEERS_COUNT; peer++) {
             if (!close_ends(size, peer, false) || !close_ends(size, peer, true)) {
@@ -133,9 +130,8 @@ static void closed_socket_ends_whatever_is_unread_and_whatever_its_peer_does(voi
     }
 }
 
-static void end_of_a_peer_is_seen_behind_any_backlog(void **state)
+static void end_of_a_peer_is_seen_behind_any_backlog(void **)
 {
-    (void)state;
     for (size_t size = 1; size <= BACKLOG_MAX; size *= 10) {
         for (enum peer peer = PEER_CLOSES; peer <= PEER_RESETS; peer++) {
             close_peer(open_with_backlog(size, false), peer);
@@ -176,9 +172,8 @@ static void *signal_engine(void *context)
     return nullptr;
 }
 
-static void each_event_ends_a_sleep(void **state)
+static void each_event_ends_a_sleep(void **)
 {
-    (void)state;
     int pair[2];
     const int type = SOCK_STREAM | (test_io == RF_IO_EPOLL ? SOCK_NONBLOCK : 0);
     assert_int_equal(socketpair(AF_UNIX, type, 0, pair), 0);
@@ -205,7 +200,7 @@ static void each_event_ends_a_sleep(void **state)
 static bool is_running(pid_t process)
 {
     char path[32];
-    (void)snprintf(path, sizeof(path), "/proc/%d/stat", process);
+    snprintf(path, sizeof(path), "/proc/%d/stat", process);
     FILE *file = fopen(path, "re");
     assert_non_null(file);
     char state = 0;

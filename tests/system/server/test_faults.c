@@ -265,9 +265,8 @@ static bool uses_feature(enum rf_engine_feature feature)
 
 /* ---- tests ---- */
 
-static void accepts_that_fail_are_repeated(void **state)
+static void accepts_that_fail_are_repeated(void **)
 {
-    (void)state;
     run_with_faults(FAULT_ACCEPT, all_errors, ALL_COUNT, 500);
     const int more_errors[] = {EMFILE, ENFILE, ECONNABORTED, EPROTO};
     test_server_end(&server);
@@ -275,22 +274,19 @@ static void accepts_that_fail_are_repeated(void **state)
     run_with_faults(FAULT_ACCEPT, more_errors, 4, 500);
 }
 
-static void receives_that_fail_are_repeated_or_end_the_connection(void **state)
+static void receives_that_fail_are_repeated_or_end_the_connection(void **)
 {
-    (void)state;
     run_with_faults(FAULT_RECEIVE, all_errors, ALL_COUNT,
                     uses_feature(RF_ENGINE_MULTISHOT_RECEIVE) ? 200 : 20);
 }
 
-static void sends_that_fail_are_repeated_or_end_the_connection(void **state)
+static void sends_that_fail_are_repeated_or_end_the_connection(void **)
 {
-    (void)state;
     run_with_faults(FAULT_SEND, all_errors, ALL_COUNT, 20);
 }
 
-static void quiet_sends_that_fail_are_repeated_or_end_the_connection(void **state)
+static void quiet_sends_that_fail_are_repeated_or_end_the_connection(void **)
 {
-    (void)state;
     if (uses_feature(RF_ENGINE_QUIET_SEND)) {
         run_with_faults(FAULT_QUIET_SEND, all_errors, ALL_COUNT, 50);
     } else {
@@ -298,9 +294,8 @@ static void quiet_sends_that_fail_are_repeated_or_end_the_connection(void **stat
     }
 }
 
-static void sends_that_take_less_go_on_where_they_ended(void **state)
+static void sends_that_take_less_go_on_where_they_ended(void **)
 {
-    (void)state;
     const int none[] = {0};
     run_with_faults(FAULT_SHORT_SEND, none, 1, 700);
     test_server_end(&server);
@@ -309,18 +304,16 @@ static void sends_that_take_less_go_on_where_they_ended(void **state)
     run_with_faults(FAULT_SHORT_SEND, none, 1, 700);
 }
 
-static void buffers_of_the_kernel_that_are_small_cost_no_connection(void **state)
+static void buffers_of_the_kernel_that_are_small_cost_no_connection(void **)
 {
-    (void)state;
     atomic_store(&faults.send_buffer_size, 1); /* the least there is */
     test_server_start(&server);
     assert_int_equal(run_clients(), 4);
 }
 
 /* Who is woken in vain, or not at all by a read that failed, still sees that it shall stop. */
-static void wakes_that_fail_do_not_keep_the_server_from_stopping(void **state)
+static void wakes_that_fail_do_not_keep_the_server_from_stopping(void **)
 {
-    (void)state;
     const int errors[] = {ECANCELED, ENOBUFS, EAGAIN, EINTR, ENOMEM};
     for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
         (void)prepare(nullptr);
@@ -338,9 +331,8 @@ static void wakes_that_fail_do_not_keep_the_server_from_stopping(void **state)
     }
 }
 
-static void cancels_that_fail_are_repeated(void **state)
+static void cancels_that_fail_are_repeated(void **)
 {
-    (void)state;
     /* A receive that takes once is never armed when its socket is paused. */
     if (uses_feature(RF_ENGINE_MULTISHOT_RECEIVE)) {
         run_with_faults(FAULT_CANCEL, all_errors, ALL_COUNT, 500);
@@ -349,9 +341,8 @@ static void cancels_that_fail_are_repeated(void **state)
     }
 }
 
-static void sockets_that_cannot_be_watched_end(void **state)
+static void sockets_that_cannot_be_watched_end(void **)
 {
-    (void)state;
     const int errors[] = {ENOMEM, ENOSPC};
     if (test_io == RF_IO_EPOLL) {
         run_with_faults(FAULT_WATCH, errors, 2, 500);
@@ -360,9 +351,8 @@ static void sockets_that_cannot_be_watched_end(void **state)
     }
 }
 
-static void waits_that_fail_are_repeated(void **state)
+static void waits_that_fail_are_repeated(void **)
 {
-    (void)state;
     const int uring_errors[] = {EAGAIN, EBUSY, EINTR};
     const int epoll_errors[] = {EINTR};
     if (test_io == RF_IO_URING) {
@@ -372,16 +362,14 @@ static void waits_that_fail_are_repeated(void **state)
     }
 }
 
-static void closes_that_fail_have_closed(void **state)
+static void closes_that_fail_have_closed(void **)
 {
-    (void)state;
     const int errors[] = {EINTR, EIO};
     run_with_faults(FAULT_CLOSE, errors, 2, 500);
 }
 
-static void memory_that_is_not_there_costs_the_connection_only(void **state)
+static void memory_that_is_not_there_costs_the_connection_only(void **)
 {
-    (void)state;
     const int errors[] = {ENOMEM};
     run_with_faults(FAULT_ALLOCATE, errors, 1, 100);
 }
@@ -411,9 +399,8 @@ static int lose_the_engine(void)
     return 0;
 }
 
-static void worker_that_cannot_go_on_ends_its_connections(void **state)
+static void worker_that_cannot_go_on_ends_its_connections(void **)
 {
-    (void)state;
     assert_int_equal(test_in_child(lose_the_engine), 0);
 }
 

@@ -41,9 +41,8 @@ static size_t ask_without_reading(int fd)
 }
 
 /* Every 20 bytes ask for 64 KiB. The server stops reading, so the sender's socket fills up. */
-static void server_bounds_what_a_slow_reader_costs_and_closes_it(void **state)
+static void server_bounds_what_a_slow_reader_costs_and_closes_it(void **)
 {
-    (void)state;
     server.config.stall_timeout_ms = 1500;
     server.config.workers = 1;
     test_server_start(&server);
@@ -74,9 +73,8 @@ static void ask_for_members(int fd, uint32_t count)
 }
 
 /* A reader that is slow but reads gets everything, in order. */
-static void server_pauses_for_a_slow_reader_and_goes_on(void **state)
+static void server_pauses_for_a_slow_reader_and_goes_on(void **)
 {
-    (void)state;
     constexpr int COUNT = 400;
     test_server_start(&server);
     int fd = test_try_connect(&server, 4096);
@@ -98,9 +96,8 @@ static void server_pauses_for_a_slow_reader_and_goes_on(void **state)
 }
 
 /* Some bytes at a time, so few that the kernel does not report room within the time to stall. */
-static void server_waits_for_a_reader_that_takes_bytes_however_few(void **state)
+static void server_waits_for_a_reader_that_takes_bytes_however_few(void **)
 {
-    (void)state;
     constexpr int COUNT = 40;
     constexpr int STALL_MS = 2000;
     server.config.stall_timeout_ms = STALL_MS;
@@ -144,9 +141,8 @@ static bool first_counts(const struct rf_counter *counter, uint64_t value)
     return rf_counter_get(counter) >= value;
 }
 
-static void server_refuses_connections_over_its_limit(void **state)
+static void server_refuses_connections_over_its_limit(void **)
 {
-    (void)state;
     constexpr int LIMIT = 20;
     server.config.connections_max = LIMIT;
     server.config.workers = 1; /* then the limit is exact */
@@ -185,9 +181,8 @@ static void server_refuses_connections_over_its_limit(void **state)
 }
 
 /* Small frames in large buffers: everybody's memory has one limit. */
-static void server_closes_who_needs_buffers_beyond_their_limit(void **state)
+static void server_closes_who_needs_buffers_beyond_their_limit(void **)
 {
-    (void)state;
     constexpr int COUNT = 200;
     server.config.buffers_size_max = 1; /* the least it can be: 8 MiB */
     server.config.workers = 1;
@@ -209,9 +204,8 @@ static void server_closes_who_needs_buffers_beyond_their_limit(void **state)
 }
 
 /* Whose request does not go on keeps its buffer while there are enough, and no longer. */
-static void server_takes_short_buffers_from_requests_that_never_end(void **state)
+static void server_takes_short_buffers_from_requests_that_never_end(void **)
 {
-    (void)state;
     constexpr int COUNT = 400;
     constexpr int STALL_MS = 300;
     constexpr int LOOK_MS = 1000;       /* of the server, between two */
@@ -254,9 +248,8 @@ static void server_takes_short_buffers_from_requests_that_never_end(void **state
 
 /* Those that do not read get less as buffers get scarce, so that others find some. None of them
  * asks for more than is kept of it then. */
-static void server_keeps_buffers_for_those_that_read(void **state)
+static void server_keeps_buffers_for_those_that_read(void **)
 {
-    (void)state;
     /* with two replies each: 8.5 MiB */
     constexpr int COUNT = 60;
     constexpr int ASKED_SIZE = 16 * 1024;
@@ -291,9 +284,8 @@ static void server_keeps_buffers_for_those_that_read(void **state)
     }
 }
 
-static void server_closes_idle_connections_where_told_to(void **state)
+static void server_closes_idle_connections_where_told_to(void **)
 {
-    (void)state;
     constexpr int IDLE_MS = 1500;
     server.config.idle_timeout_ms = IDLE_MS;
     test_server_start(&server);
@@ -354,9 +346,8 @@ static void receive_of_all(const int *fds, int count)
 }
 
 /* More of them than the server takes notice of at once when it goes on. */
-static void server_that_was_stopped_closes_nobody_who_asked_meanwhile(void **state)
+static void server_that_was_stopped_closes_nobody_who_asked_meanwhile(void **)
 {
-    (void)state;
     constexpr int COUNT = 700;
     constexpr int IDLE_MS = 5000;
     static int fds[COUNT];
@@ -400,9 +391,8 @@ static void server_that_was_stopped_closes_nobody_who_asked_meanwhile(void **sta
     close(port_pipe[1]);
 }
 
-static void server_closes_who_does_not_name_a_protocol_in_time(void **state)
+static void server_closes_who_does_not_name_a_protocol_in_time(void **)
 {
-    (void)state;
     server.config.detect_timeout_ms = 200;
     test_server_start(&server);
     int silent = test_try_connect(&server, 0);
@@ -436,9 +426,8 @@ static uint64_t thread_switches(void)
 }
 
 /* Whatever the busy poll: a second without requests costs no wait, so no system call either. */
-static void server_sleeps_while_nobody_asks(void **state)
+static void server_sleeps_while_nobody_asks(void **)
 {
-    (void)state;
     const uint32_t busy_polls_us[] = {0, 50, RF_BUSY_POLL_ADAPTIVE};
     for (size_t i = 0; i < sizeof(busy_polls_us) / sizeof(busy_polls_us[0]); i++) {
         memset(&server, 0, sizeof(server));
@@ -536,9 +525,8 @@ static int run_out_of_descriptors(void)
     return 0;
 }
 
-static void server_without_descriptors_waits_and_then_accepts_again(void **state)
+static void server_without_descriptors_waits_and_then_accepts_again(void **)
 {
-    (void)state;
     assert_int_equal(test_in_child(run_out_of_descriptors), 0);
 }
 

@@ -19,9 +19,8 @@ static size_t ping_frame(uint8_t *out, size_t out_size, uint32_t request_id, siz
                                 rf_slice(zeros, payload_size));
 }
 
-static void server_answers_on_the_engine_that_was_asked_for(void **state)
+static void server_answers_on_the_engine_that_was_asked_for(void **)
 {
-    (void)state;
     assert_string_equal(rf_server_info(server.server)->engine,
                         test_io == RF_IO_EPOLL ? "epoll" : "uring");
     assert_int_equal(rf_server_info(server.server)->workers_count, 2);
@@ -54,9 +53,8 @@ static void *send_in_pieces(void *context)
 }
 
 /* Requests of changing kinds; the reply to each comes in order, with its id. */
-static void server_answers_thousands_of_pipelined_requests_in_order(void **state)
+static void server_answers_thousands_of_pipelined_requests_in_order(void **)
 {
-    (void)state;
     constexpr int COUNT = 20000;
     constexpr int SIZE = COUNT * 64;
     uint8_t *data = malloc(SIZE);
@@ -97,9 +95,8 @@ static void server_answers_thousands_of_pipelined_requests_in_order(void **state
     free(data);
 }
 
-static void server_waits_for_requests_that_come_byte_by_byte(void **state)
+static void server_waits_for_requests_that_come_byte_by_byte(void **)
 {
-    (void)state;
     uint8_t frame[256];
     memcpy(frame, rf_wire_preface, RF_WIRE_PREFACE_SIZE);
     size_t size = RF_WIRE_PREFACE_SIZE;
@@ -122,9 +119,8 @@ static void server_waits_for_requests_that_come_byte_by_byte(void **state)
     close(fd);
 }
 
-static void server_sends_a_reply_larger_than_its_buffers(void **state)
+static void server_sends_a_reply_larger_than_its_buffers(void **)
 {
-    (void)state;
     constexpr int SIZE = 64 * 1024;
     uint8_t *frame = malloc(SIZE);
     uint8_t *payload = malloc(RF_WIRE_REPLY_SIZE_MAX);
@@ -155,9 +151,8 @@ static void server_sends_a_reply_larger_than_its_buffers(void **state)
     free(frame);
 }
 
-static void server_serves_many_connections_at_once(void **state)
+static void server_serves_many_connections_at_once(void **)
 {
-    (void)state;
     constexpr int COUNT = 500;
     int fds[COUNT];
     for (int i = 0; i < COUNT; i++) {
@@ -182,9 +177,8 @@ static void server_serves_many_connections_at_once(void **state)
     }
 }
 
-static void server_replies_to_a_half_closed_peer_then_closes(void **state)
+static void server_replies_to_a_half_closed_peer_then_closes(void **)
 {
-    (void)state;
     int fd = test_connect(&server);
     uint8_t frame[RF_WIRE_HEADER_SIZE + 1024];
     size_t size = ping_frame(frame, sizeof(frame), 1, 1024);
@@ -201,9 +195,8 @@ static void server_replies_to_a_half_closed_peer_then_closes(void **state)
     close(fd);
 }
 
-static void server_tells_what_is_malformed_then_closes(void **state)
+static void server_tells_what_is_malformed_then_closes(void **)
 {
-    (void)state;
     int fd = test_connect(&server);
     uint8_t frame[64];
     uint8_t payload[1024];
@@ -223,9 +216,8 @@ static void server_tells_what_is_malformed_then_closes(void **state)
     assert_int_equal(test_info(&server, "connections_closed_malformed"), 1);
 }
 
-static void server_closes_a_protocol_that_it_does_not_speak(void **state)
+static void server_closes_a_protocol_that_it_does_not_speak(void **)
 {
-    (void)state;
     int fd = test_try_connect(&server, 0);
     assert_true(fd >= 0);
     test_send(fd, "SSH-2.0-x\r\n", 11);
@@ -235,9 +227,8 @@ static void server_closes_a_protocol_that_it_does_not_speak(void **state)
     assert_true(test_info_reaches(&server, "connections_closed_unknown", 1));
 }
 
-static void server_closes_a_peer_that_ends_before_its_protocol_is_known(void **state)
+static void server_closes_a_peer_that_ends_before_its_protocol_is_known(void **)
 {
-    (void)state;
     static const char *const beginnings[] = {"", "R", "\x06", "\x06\x83", "\x09\x82"};
     for (size_t i = 0; i < sizeof(beginnings) / sizeof(beginnings[0]); i++) {
         int fd = test_try_connect(&server, 0);
@@ -250,9 +241,8 @@ static void server_closes_a_peer_that_ends_before_its_protocol_is_known(void **s
 }
 
 /* A join is a push/pull of memberlist, and its answer an error message. */
-static void server_refuses_a_join_that_comes_byte_by_byte(void **state)
+static void server_refuses_a_join_that_comes_byte_by_byte(void **)
 {
-    (void)state;
     static const uint8_t join[] = {0x06, 0x83, 0xa5, 'N', 'o', 'd', 'e', 's'};
     int fd = test_try_connect(&server, 0);
     assert_true(fd >= 0);
@@ -267,9 +257,8 @@ static void server_refuses_a_join_that_comes_byte_by_byte(void **state)
     assert_int_equal(test_info(&server, "connections_closed_unknown"), 1);
 }
 
-static void server_survives_peers_that_vanish(void **state)
+static void server_survives_peers_that_vanish(void **)
 {
-    (void)state;
     uint8_t frame[RF_WIRE_HEADER_SIZE + 1024];
     size_t size = ping_frame(frame, sizeof(frame), 1, 1024);
     for (int i = 0; i < 200; i++) {
@@ -323,9 +312,8 @@ static void *publish_often(void *context)
     return nullptr;
 }
 
-static void server_answers_while_catalogs_change(void **state)
+static void server_answers_while_catalogs_change(void **)
 {
-    (void)state;
     pthread_t thread;
     assert_int_equal(pthread_create(&thread, nullptr, publish_often, &server), 0);
     int fds[4];

@@ -26,9 +26,8 @@
 
 /* What has reached the server when it is stopped is answered, whole, and then comes an end, no
  * reset. */
-static void server_stop_answers_all_that_had_been_received(void **state)
+static void server_stop_answers_all_that_had_been_received(void **)
 {
-    (void)state;
     /* 38 KB each: the sockets hold all of it */
     constexpr int CONNECTIONS = 8;
     constexpr int COUNT = 500;
@@ -85,9 +84,8 @@ static void *ask_until_closed(void *context)
     return nullptr;
 }
 
-static void server_stop_under_load_ends_and_loses_no_reply(void **state)
+static void server_stop_under_load_ends_and_loses_no_reply(void **)
 {
-    (void)state;
     constexpr int THREADS = 4;
     static struct load loads[THREADS];
     static _Atomic(bool) is_stopping;
@@ -114,9 +112,8 @@ static void server_stop_under_load_ends_and_loses_no_reply(void **state)
     assert_int_equal(errno, ECONNREFUSED);
 }
 
-static void server_stop_serves_who_waited_to_be_accepted(void **state)
+static void server_stop_serves_who_waited_to_be_accepted(void **)
 {
-    (void)state;
     constexpr int COUNT = 100;
     int fds[COUNT];
     uint8_t frame[256];
@@ -143,9 +140,8 @@ static void server_stop_serves_who_waited_to_be_accepted(void **state)
     }
 }
 
-static void server_stop_drops_who_does_not_read_at_the_time_limit(void **state)
+static void server_stop_drops_who_does_not_read_at_the_time_limit(void **)
 {
-    (void)state;
     int fd = test_try_connect(&server, 4096);
     assert_true(fd >= 0);
     test_send(fd, rf_wire_preface, RF_WIRE_PREFACE_SIZE);
@@ -179,9 +175,8 @@ static int start_on(const char *addr, struct rf_error *err)
     return code;
 }
 
-static void server_refuses_a_port_in_use_even_by_its_like(void **state)
+static void server_refuses_a_port_in_use_even_by_its_like(void **)
 {
-    (void)state;
     struct rf_error err;
     char addr[32];
     char text[160];
@@ -200,9 +195,8 @@ static void server_refuses_a_port_in_use_even_by_its_like(void **state)
     close(fd);
 }
 
-static void server_refuses_bad_addresses_and_says_why(void **state)
+static void server_refuses_bad_addresses_and_says_why(void **)
 {
-    (void)state;
     struct rf_error err;
     const char *const addrs[] = {"127.0.0.1:99999", "127.0.0.1:x", "nonsense", "[::1:80",
                                  "1.2.3.4:"};
@@ -230,9 +224,8 @@ static unsigned descriptors_count(void)
 }
 
 /* Wherever in its start the server runs out of descriptors. */
-static void server_that_cannot_start_whole_leaves_nothing_open(void **state)
+static void server_that_cannot_start_whole_leaves_nothing_open(void **)
 {
-    (void)state;
     struct rf_error err;
     struct rlimit limit;
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
@@ -257,9 +250,8 @@ static void server_that_cannot_start_whole_leaves_nothing_open(void **state)
 }
 
 /* The first listener starts alone; it must share like the others all the same. */
-static void listeners_all_get_connections(void **state)
+static void listeners_all_get_connections(void **)
 {
-    (void)state;
     constexpr int LISTENERS = 3;
     constexpr int COUNT = 200;
     int fds[LISTENERS];
@@ -353,9 +345,8 @@ static int start_without_io_uring(int error)
     return 0;
 }
 
-static void server_without_io_uring_falls_back_or_says_what_to_do(void **state)
+static void server_without_io_uring_falls_back_or_says_what_to_do(void **)
 {
-    (void)state;
     const int errors[] = {EPERM, ENOSYS, EACCES, ENOMEM, EMFILE};
     for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
         fflush(nullptr);

@@ -112,9 +112,8 @@ static uint64_t page_digest(const struct rf_wire_watch_reply *reply, const char 
     return sum;
 }
 
-static void watcher_is_told_at_once_and_then_what_changes(void **state)
+static void watcher_is_told_at_once_and_then_what_changes(void **)
 {
-    (void)state;
     int fd = connect_watch("web", 0, 0);
     struct rf_wire_watch_reply reply = take_page(fd, 1);
     assert_true(reply.head.is_snapshot && !reply.more);
@@ -142,9 +141,8 @@ static void watcher_is_told_at_once_and_then_what_changes(void **state)
     assert_int_equal(test_info(&server, "requests_watch"), 1);
 }
 
-static void watcher_of_a_group_that_does_not_exist_is_told_when_it_does(void **state)
+static void watcher_of_a_group_that_does_not_exist_is_told_when_it_does(void **)
 {
-    (void)state;
     int fd = connect_watch("new", 0, 0);
     struct rf_wire_watch_reply reply = take_page(fd, 1);
     assert_true(reply.head.is_snapshot && reply.head.digest == 0 && reply.count == 0);
@@ -165,9 +163,8 @@ static bool page_is_absent(const struct rf_wire_watch_reply *reply)
 }
 
 /* Its end may be the first change since somebody watches. */
-static void group_that_ends_is_told_to_who_came_since_it_is_there(void **state)
+static void group_that_ends_is_told_to_who_came_since_it_is_there(void **)
 {
-    (void)state;
     sample_put(table, "new", "new-1", "10.0.2.1:80", 1, RF_MEMBER_ALIVE);
     publish();
     int fd = connect_watch("new", 0, 0);
@@ -189,9 +186,8 @@ static void group_that_ends_is_told_to_who_came_since_it_is_there(void **state)
     close(fd);
 }
 
-static void large_group_comes_in_pages(void **state)
+static void large_group_comes_in_pages(void **)
 {
-    (void)state;
     int fd = connect_watch("big", 0, 0);
     uint64_t digest = 0;
     unsigned count = 0;
@@ -215,9 +211,8 @@ static uint64_t processor_ns(void)
 }
 
 /* How many updates depends on the host. With the longest pause, all watches get one per second. */
-static void changes_that_come_close_together_are_told_together_to_many(void **state)
+static void changes_that_come_close_together_are_told_together_to_many(void **)
 {
-    (void)state;
     constexpr int CHANGES = 1000;
     constexpr int CONNECTIONS = 16;
     int fds[CONNECTIONS];
@@ -248,9 +243,8 @@ static void changes_that_come_close_together_are_told_together_to_many(void **st
 
 /* Several watches and requests on one connection, the same group twice: each is told all, and each
  * request answered, in order. */
-static void watches_and_requests_share_a_connection(void **state)
+static void watches_and_requests_share_a_connection(void **)
 {
-    (void)state;
     constexpr int ROUNDS = 200;
     constexpr int PIPELINED = 20;
     const char *const groups[] = {"web", "web", "gone", "nobody"};
@@ -306,9 +300,8 @@ static void watches_and_requests_share_a_connection(void **state)
 }
 
 /* So many requests are under way all the time that their replies take every room there is. */
-static void watcher_that_asks_without_a_pause_is_told(void **state)
+static void watcher_that_asks_without_a_pause_is_told(void **)
 {
-    (void)state;
     constexpr int AHEAD = 200;
     constexpr int CHANGES = 3;
     constexpr int REPLIES_MAX = 20000;
@@ -353,9 +346,8 @@ static void change_big(uint32_t replicas)
     } names[SAMPLE_BIG_COUNT];
     const struct rf_group *group = group_now("big");
     for (int i = 0; i < SAMPLE_BIG_COUNT; i++) {
-        (void)snprintf(names[i].id, sizeof(names[i].id), "%s", rf_group_member_at(group, i)->id);
-        (void)snprintf(names[i].addr, sizeof(names[i].addr), "%s",
-                       rf_group_member_at(group, i)->addr);
+        snprintf(names[i].id, sizeof(names[i].id), "%s", rf_group_member_at(group, i)->id);
+        snprintf(names[i].addr, sizeof(names[i].addr), "%s", rf_group_member_at(group, i)->addr);
     }
     for (int i = 0; i < SAMPLE_BIG_COUNT; i++) {
         sample_put(table, "big", names[i].id, names[i].addr, replicas, RF_MEMBER_ALIVE);
@@ -365,9 +357,8 @@ static void change_big(uint32_t replicas)
 
 /* Who reads nothing costs what the sockets hold and two buffers, not 16 MB for each change; and is
  * then told the latest, by each watch. */
-static void slow_reader_is_told_the_latest_and_costs_little(void **state)
+static void slow_reader_is_told_the_latest_and_costs_little(void **)
 {
-    (void)state;
     constexpr int WATCHES = 100;
     constexpr int ROUNDS = 20;
     bool is_latest[WATCHES] = {false};
@@ -400,9 +391,8 @@ static void slow_reader_is_told_the_latest_and_costs_little(void **state)
     close(fd);
 }
 
-static void many_watchers_are_all_told_from_one_page(void **state)
+static void many_watchers_are_all_told_from_one_page(void **)
 {
-    (void)state;
     constexpr int WATCHERS = 1000;
     static int fds[WATCHERS];
     struct rlimit limit;
@@ -435,9 +425,8 @@ static void many_watchers_are_all_told_from_one_page(void **state)
     }
 }
 
-static void connection_has_so_many_watches_and_no_more(void **state)
+static void connection_has_so_many_watches_and_no_more(void **)
 {
-    (void)state;
     int fd = test_connect(&server);
     for (uint32_t i = 0; i < RF_WATCHES_CONNECTION_MAX; i++) {
         send_watch(fd, "web", 1, 0, 0);
@@ -456,9 +445,8 @@ static void connection_has_so_many_watches_and_no_more(void **state)
     close(fd);
 }
 
-static void watch_resumes_only_where_its_version_was_counted(void **state)
+static void watch_resumes_only_where_its_version_was_counted(void **)
 {
-    (void)state;
     int fd = connect_watch("web", 0, 0);
     struct rf_wire_watch_head head = take_page(fd, 1).head;
     close(fd);
@@ -477,9 +465,8 @@ static void watch_resumes_only_where_its_version_was_counted(void **state)
     close(fd);
 }
 
-static void watch_ends_when_the_client_ends_its_half(void **state)
+static void watch_ends_when_the_client_ends_its_half(void **)
 {
-    (void)state;
     int fd = connect_watch("web", 0, 0);
     (void)take_page(fd, 1);
     assert_int_equal(shutdown(fd, SHUT_WR), 0);
@@ -490,9 +477,8 @@ static void watch_ends_when_the_client_ends_its_half(void **state)
 }
 
 /* Whenever the end comes: with the request, or some time after it. */
-static void watch_gets_its_first_update_though_the_client_has_ended_its_half(void **state)
+static void watch_gets_its_first_update_though_the_client_has_ended_its_half(void **)
 {
-    (void)state;
     constexpr int CLIENTS_COUNT = 200;
     static const char *const groups[] = {"web", "nobody"};
     unsigned missing_count = 0;
@@ -515,9 +501,8 @@ static void watch_gets_its_first_update_though_the_client_has_ended_its_half(voi
     close(fd);
 }
 
-static void server_stop_ends_watches_in_good_order(void **state)
+static void server_stop_ends_watches_in_good_order(void **)
 {
-    (void)state;
     constexpr int WATCHERS = 20;
     int fds[WATCHERS];
     for (int i = 0; i < WATCHERS; i++) {
@@ -538,9 +523,8 @@ static void server_stop_ends_watches_in_good_order(void **state)
 }
 
 /* Watches come and go while somebody publishes all the time: nobody misses the last change. */
-static void watch_that_begins_during_a_change_misses_nothing(void **state)
+static void watch_that_begins_during_a_change_misses_nothing(void **)
 {
-    (void)state;
     for (uint32_t i = 0; i < 300; i++) {
         int fd = connect_watch("web", 0, 0);
         uint64_t version = change("web-9", 1 + i);

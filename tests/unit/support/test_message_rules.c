@@ -56,9 +56,8 @@ static const char *verdict_on_vsn(const uint8_t *vsn, uint8_t size)
     return message_rules_check_packet(nullptr, rf_packer_slice(&packer));
 }
 
-static void the_version_vector_has_six_bytes_in_order(void **state)
+static void the_version_vector_has_six_bytes_in_order(void **)
 {
-    (void)state;
     static const uint8_t longer[RF_VSN_SIZE + 1] = {1, 5, 2, 2, 5, 4};
     assert_null(verdict_on_vsn(longer, RF_VSN_SIZE));
     assert_string_equal(verdict_on_vsn(longer, RF_VSN_SIZE + 1),
@@ -70,9 +69,8 @@ static void the_version_vector_has_six_bytes_in_order(void **state)
     }
 }
 
-static void an_address_keeps_its_form(void **state)
+static void an_address_keeps_its_form(void **)
 {
-    (void)state;
     struct message_rules_view view = {};
     struct rf_message message = alive();
     assert_null(verdict(&view, &message));
@@ -83,9 +81,8 @@ static void an_address_keeps_its_form(void **state)
     assert_null(verdict(&view, &message));
 }
 
-static void the_incarnation_has_a_limit(void **state)
+static void the_incarnation_has_a_limit(void **)
 {
-    (void)state;
     struct rf_message message = alive();
     message.alive.incarnation = UINT32_MAX - (1u << 20);
     assert_null(verdict(nullptr, &message));
@@ -106,9 +103,8 @@ static const char *verdict_on_query(const char *name, struct rf_slice filters,
 }
 
 /* The first filter of each query selects no node, so that no receiver would act on it. */
-static void filters_have_a_type_and_changes_of_keys_a_payload(void **state)
+static void filters_have_a_type_and_changes_of_keys_a_payload(void **)
 {
-    (void)state;
     const struct rf_slice nobody = rf_slice("\x91\xa2\x00\x90", 4);
     const struct rf_slice two_filters = rf_slice("\x92\xa2\x00\x90\xa0", 5);
     const struct rf_slice nothing = rf_slice(nullptr, 0);
@@ -135,9 +131,8 @@ static const char *verdict_on_push_pull(uint64_t nodes_count, uint64_t state_siz
     return message_rules_check_stream(nullptr, rf_packer_slice(&packer));
 }
 
-static void a_stream_holds_what_its_header_says(void **state)
+static void a_stream_holds_what_its_header_says(void **)
 {
-    (void)state;
     assert_null(verdict_on_push_pull(1, 2));
     assert_non_null(verdict_on_push_pull(2, 2));
     assert_non_null(verdict_on_push_pull(0, 2));
@@ -147,9 +142,8 @@ static void a_stream_holds_what_its_header_says(void **state)
     assert_non_null(message_rules_check_stream(nullptr, rf_slice_text("\x20\x80")));
 }
 
-static void a_packet_has_a_type_and_all_its_parts(void **state)
+static void a_packet_has_a_type_and_all_its_parts(void **)
 {
-    (void)state;
     static const uint8_t parts_none[] = {RF_MESSAGE_COMPOUND, 0};
     static const uint8_t part_cut[] = {RF_MESSAGE_COMPOUND, 1, 0, 9, 0};
     assert_non_null(message_rules_check_packet(nullptr, rf_slice(nullptr, 0)));

@@ -62,7 +62,7 @@ static int make_path(const struct cli_options *options, char ret_path[CLI_PATH_S
         rf_cli_escape("ID", options->arguments[1], id) != CLI_OK) {
         return CLI_USAGE;
     }
-    (void)snprintf(ret_path, CLI_PATH_SIZE, "/v1/groups/%s/members/%s", group, id);
+    snprintf(ret_path, CLI_PATH_SIZE, "/v1/groups/%s/members/%s", group, id);
     return CLI_OK;
 }
 
@@ -70,7 +70,7 @@ static int make_path(const struct cli_options *options, char ret_path[CLI_PATH_S
 static int change(const struct cli_options *options, const char *member_path, json_t *body)
 {
     char path[CLI_PATH_SIZE];
-    (void)snprintf(path, sizeof(path), "%s/drain", member_path);
+    snprintf(path, sizeof(path), "%s/drain", member_path);
     struct rf_error err = {};
     json_t *result;
     const int code =
@@ -106,11 +106,11 @@ static int read_progress(const struct cli_options *options, const char *path,
     const int code = rf_cli_api_send(options, "GET", path, nullptr, &member, err);
     if (code >= 0) {
         const char *state = rf_cli_field(member, "state", "");
-        (void)snprintf(ret_progress->state, sizeof(ret_progress->state), "%s", state);
-        (void)snprintf(ret_progress->status, sizeof(ret_progress->status), "%s",
-                       rf_cli_field(json_object_get(member, "meta"), RF_HANDOVER_KEY, ""));
-        (void)snprintf(ret_progress->problem, sizeof(ret_progress->problem), "%s",
-                       rf_cli_field(json_object_get(member, "meta"), RF_HANDOVER_PROBLEM_KEY, ""));
+        snprintf(ret_progress->state, sizeof(ret_progress->state), "%s", state);
+        snprintf(ret_progress->status, sizeof(ret_progress->status), "%s",
+                 rf_cli_field(json_object_get(member, "meta"), RF_HANDOVER_KEY, ""));
+        snprintf(ret_progress->problem, sizeof(ret_progress->problem), "%s",
+                 rf_cli_field(json_object_get(member, "meta"), RF_HANDOVER_PROBLEM_KEY, ""));
         ret_progress->instance = rf_cli_number(member, "instance");
         ret_progress->is_running = strcmp(state, "left") != 0 && strcmp(state, "failed") != 0;
         ret_progress->is_drained = strcmp(rf_cli_field(member, "reason", ""), "drained") == 0;
@@ -157,8 +157,8 @@ static void print_progress(const char *id, const struct progress *progress,
 {
     const double share = strtod(progress->status, nullptr);
     if (share > 0 && strcmp(progress->status, shown->status) != 0) {
-        (void)fprintf(stderr, "%s has still to hand over %.2f%% of the group's keys\n",
-                      RF_QUOTED(id), 100 * share);
+        fprintf(stderr, "%s has still to hand over %.2f%% of the group's keys\n", RF_QUOTED(id),
+                100 * share);
     }
     if (progress->problem[0] != '\0' && strcmp(progress->problem, shown->problem) != 0) {
         (void)rf_cli_fail(-EIO, "%s reports \"%s\"; still waiting", RF_QUOTED(id),
@@ -211,7 +211,7 @@ static int await_handover(const struct cli_options *options, const char *path, j
             return rf_cli_fail(-EIO, "%s is no longer drained; see regfast history", RF_QUOTED(id));
         }
         if (elapsed_ms >= STATUS_AGE_MS && holds_nothing(&progress)) {
-            (void)fprintf(stderr, "%s holds no keys now\n", RF_QUOTED(id));
+            fprintf(stderr, "%s holds no keys now\n", RF_QUOTED(id));
             return CLI_OK;
         }
         print_progress(id, &progress, &shown);
@@ -256,13 +256,13 @@ int rf_cli_drain(const struct cli_options *options)
     }
     (void)fflush(stdout);
     if (member.status[0] == '\0') {
-        (void)fprintf(stderr, "nothing is handed over%s\n",
-                      code < 0 ? ", unless the member uses the exclusive handover"
-                               : ": the member does not use the exclusive handover");
+        fprintf(stderr, "nothing is handed over%s\n",
+                code < 0 ? ", unless the member uses the exclusive handover"
+                         : ": the member does not use the exclusive handover");
     } else if (!holds_nothing(&member)) {
-        (void)fputs("the handover has only begun; before you stop the member, repeat this command "
-                    "with -wait 5m\n",
-                    stderr);
+        fputs("the handover has only begun; before you stop the member, repeat this command "
+              "with -wait 5m\n",
+              stderr);
     }
     return CLI_OK;
 }

@@ -23,7 +23,7 @@ int rf_cli_keyring_ask(const struct cli_options *options, const char *operation,
                        json_t **ret_result)
 {
     char path[sizeof("/v1/admin/keyring/install")];
-    (void)snprintf(path, sizeof(path), "/v1/admin/keyring/%s", operation);
+    snprintf(path, sizeof(path), "/v1/admin/keyring/%s", operation);
     json_t *request =
         json_pack("{s:I, s:b}", "relay", (json_int_t)options->relay, "force", options->force);
     if (key != nullptr) {

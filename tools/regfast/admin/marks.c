@@ -93,8 +93,7 @@ static int list(const struct cli_options *options, enum rf_mark_kind kind, const
         return CLI_USAGE;
     }
     char path[CLI_PATH_SIZE];
-    (void)snprintf(path, sizeof(path), "/v1/marks?kind=%s&group=%s", rf_mark_kind_names[kind],
-                   group);
+    snprintf(path, sizeof(path), "/v1/marks?kind=%s&group=%s", rf_mark_kind_names[kind], group);
     json_t *result = nullptr;
     struct rf_error err = {};
     const int code = rf_cli_api_send(options, "GET", path, nullptr, &result, &err);
@@ -125,16 +124,15 @@ static int format_path(const struct rf_mark *mark, char path[CLI_PATH_SIZE])
         return CLI_USAGE;
     }
     if (mark->kind == RF_MARK_REBALANCING_OFF) {
-        (void)snprintf(path, CLI_PATH_SIZE, "/v1/groups/%s/rebalancing-off", group);
+        snprintf(path, CLI_PATH_SIZE, "/v1/groups/%s/rebalancing-off", group);
         return CLI_OK;
     }
     const bool is_pin = mark->kind == RF_MARK_PIN;
     if (rf_cli_escape(is_pin ? "KEY" : "ID", is_pin ? mark->key : mark->id, subject) != CLI_OK) {
         return CLI_USAGE;
     }
-    (void)snprintf(path, CLI_PATH_SIZE,
-                   is_pin ? "/v1/groups/%s/pins/%s" : "/v1/groups/%s/members/%s/weight", group,
-                   subject);
+    snprintf(path, CLI_PATH_SIZE,
+             is_pin ? "/v1/groups/%s/pins/%s" : "/v1/groups/%s/members/%s/weight", group, subject);
     return CLI_OK;
 }
 

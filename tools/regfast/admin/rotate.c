@@ -173,10 +173,10 @@ struct rotation {
 static int rotation_read(const char *keyring_path, struct rotation *rotation, struct rf_error *err)
 {
     struct rf_slice text = {};
-    (void)snprintf(rotation->path, sizeof(rotation->path), "%s.rotation", keyring_path);
+    snprintf(rotation->path, sizeof(rotation->path), "%s.rotation", keyring_path);
     const int code = rf_text_file_read(rotation->path, RF_KEY_FINGERPRINT_SIZE, &text, err);
-    (void)snprintf(rotation->fingerprint, sizeof(rotation->fingerprint), "%s",
-                   code == 0 ? (const char *)text.data : "");
+    snprintf(rotation->fingerprint, sizeof(rotation->fingerprint), "%s",
+             code == 0 ? (const char *)text.data : "");
     rf_text_file_free(text);
     return code < 0 && code != -ENOENT ? rf_error_prefix(err, code, "%s", rotation->path) : 0;
 }

@@ -54,7 +54,7 @@ static void print_differences(const struct cli_cluster *cluster)
     struct rf_table table = {RF_TABLE(columns)};
     rf_cli_cluster_each_difference(cluster, add_difference, &table);
     if (table.count > 0) {
-        (void)putchar('\n');
+        putchar('\n');
         rf_table_print(&table, stdout);
     }
 }
@@ -97,7 +97,7 @@ static void print_sources(const struct cli_cluster *cluster)
         }
     }
     if (table.count > 0) {
-        (void)putchar('\n');
+        putchar('\n');
         rf_table_print(&table, stdout);
     }
 }

@@ -126,10 +126,8 @@ static void report_difference(const struct scan *scan, const struct cli_registry
 
 /* Digests differ whenever a change is under way, so only a difference in one member can last. */
 static void compare_group(void *context, const struct cli_registry *registry, const char *group,
-                          uint64_t digest, uint64_t majority_digest)
+                          uint64_t, uint64_t)
 {
-    (void)digest;
-    (void)majority_digest;
     struct scan *scan = context;
     if (!is_current(registry) || !is_current(scan->cluster->reference) ||
         (scan->earlier != nullptr &&

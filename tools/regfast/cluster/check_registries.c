@@ -743,8 +743,8 @@ static void check_settings(const struct round *round)
             const char *value = rf_cli_info_text(registry, settings[i].entry);
             const size_t used = strlen(values);
             if (value != nullptr) {
-                (void)snprintf(values + used, sizeof(values) - used, "%s%s on '%s'",
-                               used > 0 ? ", " : "", value, registry->id);
+                snprintf(values + used, sizeof(values) - used, "%s%s on '%s'", used > 0 ? ", " : "",
+                         value, registry->id);
             }
         }
         rf_cli_findings_add(

@@ -145,7 +145,7 @@ static void print_line(const char *label, const char *text)
     if (escaped != nullptr) {
         rf_table_print_prose(escaped, terminal.columns - INDENT, INDENT, stdout);
     }
-    (void)putchar('\n');
+    putchar('\n');
     free(escaped);
 }
 
@@ -158,7 +158,7 @@ static void print_finding(const struct cli_finding *finding)
     if (checks[finding->check].runbook != nullptr) {
         rf_cli_print("%*sRunbook: %s\n", INDENT, "", checks[finding->check].runbook);
     }
-    (void)putchar('\n');
+    putchar('\n');
 }
 
 static bool has_answered(const struct cli_registry *registry)

@@ -146,7 +146,7 @@ int rf_cli_hot(const struct cli_options *options)
     if (rf_cli_escape("GROUP", options->arguments[0], group) != CLI_OK) {
         return CLI_USAGE;
     }
-    (void)snprintf(path, sizeof(path), "/v1/groups/%s/hot", group);
+    snprintf(path, sizeof(path), "/v1/groups/%s/hot", group);
     cluster.options = options;
     const int status = rf_cli_cluster_discover(&cluster);
     if (status != CLI_OK && options->admin == nullptr) {

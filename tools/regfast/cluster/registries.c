@@ -63,8 +63,8 @@ int rf_cli_cluster_api(const struct cli_cluster *cluster, const char *addr, stru
         return -EINVAL;
     }
     (void)rf_host_port_format(&ret_api->address, ret_api->name);
-    (void)snprintf(ret_api->trusted_host, sizeof(ret_api->trusted_host), "%s",
-                   rf_cli_trusted_host(cluster, addr));
+    snprintf(ret_api->trusted_host, sizeof(ret_api->trusted_host), "%s",
+             rf_cli_trusted_host(cluster, addr));
     return 0;
 }
 
@@ -91,8 +91,8 @@ static void add(struct cli_cluster *cluster, const char *id, const char *addr,
     RF_MUST_GROW(cluster->registries, cluster->count, cluster->capacity);
     struct cli_registry *registry = &cluster->registries[cluster->count++];
     *registry = (struct cli_registry){.cluster = cluster, .state = state, .listed_by = listed_by};
-    (void)snprintf(registry->id, sizeof(registry->id), "%s", id); /* names fit */
-    (void)snprintf(registry->addr, sizeof(registry->addr), "%.*s", REGFAST_NAME_SIZE - 1, addr);
+    snprintf(registry->id, sizeof(registry->id), "%s", id); /* names fit */
+    snprintf(registry->addr, sizeof(registry->addr), "%.*s", REGFAST_NAME_SIZE - 1, addr);
     connect_as(registry, rf_cli_trusted_host(cluster, addr));
 }
 
@@ -105,7 +105,7 @@ static void read_seeds(struct cli_cluster *cluster)
         RF_MUST_GROW(cluster->seeds, cluster->seeds_count, cluster->seeds_capacity);
         struct cli_seed *seed = &cluster->seeds[cluster->seeds_count++];
         *seed = (struct cli_seed){.options = cluster->options};
-        (void)snprintf(seed->addr, sizeof(seed->addr), "%.*s", (int)size, entry);
+        snprintf(seed->addr, sizeof(seed->addr), "%.*s", (int)size, entry);
     }
 }
 
@@ -116,7 +116,7 @@ static void identify_unjoined(struct cli_seed *seed, struct regfast_client *clie
     if (seed->code == REGFAST_EUNAVAILABLE && strstr(seed->error, "has not joined") != nullptr &&
         !seed->options->agreement && regfast_info(client, &status.info, nullptr, 0) == 0) {
         const char *id = rf_cli_info_text(&status, "node");
-        (void)snprintf(seed->unjoined_id, sizeof(seed->unjoined_id), "%s", id != nullptr ? id : "");
+        snprintf(seed->unjoined_id, sizeof(seed->unjoined_id), "%s", id != nullptr ? id : "");
         regfast_info_list_free(status.info);
     }
 }
@@ -128,8 +128,8 @@ static void *ask_seed(void *context)
     seed->code = open_registry(seed->options, seed->addr, &client, seed->error);
     if (seed->code == 0) {
         seed->address = client->registries.entries[0].host_port;
-        (void)snprintf(seed->trusted_host, sizeof(seed->trusted_host), "%s",
-                       client->registries.entries[0].trusted_host);
+        snprintf(seed->trusted_host, sizeof(seed->trusted_host), "%s",
+                 client->registries.entries[0].trusted_host);
         seed->code = regfast_members(client, CLI_REGISTRY_GROUP, &seed->list, seed->error,
                                      sizeof(seed->error));
         identify_unjoined(seed, client);

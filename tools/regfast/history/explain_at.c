@@ -60,8 +60,8 @@ static bool has_digest(const struct search *search, const struct past *past, con
     json_object_foreach(past->members, id, member)
     {
         char meta[RF_META_TEXT_SIZE];
-        (void)snprintf(meta, sizeof(meta), RF_ZONE_KEY "=%s\n",
-                       rf_cli_field(json_object_get(member, "meta"), RF_ZONE_KEY, ""));
+        snprintf(meta, sizeof(meta), RF_ZONE_KEY "=%s\n",
+                 rf_cli_field(json_object_get(member, "meta"), RF_ZONE_KEY, ""));
         char *pins = pins_of(member);
         const struct rf_member value = {.disabled_points =
                                             rf_cli_field(member, "disabled_points", nullptr),
@@ -154,10 +154,10 @@ static int ask(const struct cli_api *api, void *context, struct rf_error *err)
     char path[CLI_PATH_SIZE];
     json_t *group = nullptr;
     json_t *history = nullptr;
-    (void)snprintf(path, sizeof(path), "/v1/groups/%s", search->escaped);
+    snprintf(path, sizeof(path), "/v1/groups/%s", search->escaped);
     int code = rf_cli_api_call(api, "GET", path, nullptr, &group, err);
     if (code > 0 || code == REGFAST_ENOTFOUND) {
-        (void)snprintf(path, sizeof(path), "/v1/groups/%s/history?limit=1000", search->escaped);
+        snprintf(path, sizeof(path), "/v1/groups/%s/history?limit=1000", search->escaped);
         code = rf_cli_api_call(api, "GET", path, nullptr, &history, err);
     }
     code = code > 0 ? go_back(api, search, group, history, err) : code;

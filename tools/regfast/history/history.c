@@ -140,8 +140,8 @@ int rf_cli_history(const struct cli_options *options)
         return CLI_USAGE;
     }
     struct fetch fetch = {};
-    (void)snprintf(fetch.path, sizeof(fetch.path), "/v1/groups/%s/history?id=%s&limit=%u", group,
-                   id, options->limit);
+    snprintf(fetch.path, sizeof(fetch.path), "/v1/groups/%s/history?id=%s&limit=%u", group, id,
+             options->limit);
     struct rf_error err = {};
     const int code = rf_cli_api_try(options, false, fetch_history, &fetch, &err);
     if (code < 0) {

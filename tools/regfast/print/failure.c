@@ -91,7 +91,7 @@ static enum cli_listener find_gossip(const char *servers, char ret_address[ADDRE
     while (listener != CLI_LISTENER_GOSSIP &&
            rf_entries_next(&entries, &entry, &size, nullptr) == 1) {
         struct rf_host_port host_port;
-        (void)snprintf(ret_address, ADDRESS_SIZE, "%.*s", (int)size, entry);
+        snprintf(ret_address, ADDRESS_SIZE, "%.*s", (int)size, entry);
         listener = rf_host_port_parse(ret_address, CLI_PORT_DEFAULT, &host_port, nullptr) < 0
                        ? CLI_LISTENER_UNKNOWN
                        : rf_cli_find_listener(&host_port);

@@ -23,7 +23,7 @@ static void RF_PRINTF(2, 0) print_escaped(FILE *stream, const char *format, va_l
     char *text = nullptr;
     char *escaped =
         RF_MUST(vasprintf(&text, format, args) < 0 ? nullptr : rf_text_escape(text, "\n\t"));
-    (void)fputs(escaped, stream); /* main checks for errors */
+    fputs(escaped, stream); /* main checks for errors */
     free(escaped);
     free(text);
 }
@@ -41,9 +41,9 @@ int rf_cli_fail(int code, const char *format, ...)
     va_list args;
     va_start(args, format);
     (void)fflush(stdout); /* keep the order of the two streams */
-    (void)fputs("regfast: ", stderr);
+    fputs("regfast: ", stderr);
     print_escaped(stderr, format, args);
-    (void)fputc('\n', stderr);
+    fputc('\n', stderr);
     va_end(args);
     switch (code) {
     case -EINVAL: /* also the library's code for an invalid name or key */
@@ -199,7 +199,7 @@ void rf_cli_add_reason(struct rf_table *table, const struct regfast_member *memb
 {
     char next[sizeof(", next weight 2147483647")] = "";
     if (member->next_weight >= 0) {
-        (void)snprintf(next, sizeof(next), ", next weight %d", member->next_weight);
+        snprintf(next, sizeof(next), ", next weight %d", member->next_weight);
     }
     rf_table_add(table, "%s%s%s%s%s%s", rf_cli_reason(member), next,
                  member->marked_weight != 0 ? ", weight set" : "",
@@ -282,6 +282,6 @@ int rf_cli_print_json(json_t *document)
     }
     (void)json_dumpf(document, stdout, CLI_JSON_FLAGS); /* main checks for errors */
     json_decref(document);
-    (void)putchar('\n');
+    putchar('\n');
     return CLI_OK;
 }

@@ -11,7 +11,7 @@ const char *rf_cli_text(char text[CLI_TEXT_SIZE], const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(text, CLI_TEXT_SIZE, format, args);
+    vsnprintf(text, CLI_TEXT_SIZE, format, args);
     va_end(args);
     return text;
 }

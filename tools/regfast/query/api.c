@@ -189,7 +189,7 @@ int rf_cli_api_try(const struct cli_options *options, bool may_use_admin, cli_at
     for (size_t i = 0; i < registries->count; i++) {
         struct rf_registry *registry = rf_registries_next(registries);
         api.address = registry->host_port;
-        (void)snprintf(api.trusted_host, sizeof(api.trusted_host), "%s", registry->trusted_host);
+        snprintf(api.trusted_host, sizeof(api.trusted_host), "%s", registry->trusted_host);
         (void)rf_host_port_format(&api.address, api.name);
         const int code = attempt(&api, context, err);
         if (code != REGFAST_EUNAVAILABLE && !rf_is_refusal(code)) {

@@ -371,7 +371,7 @@ int rf_cli_overview(const struct cli_options *options)
     if (code < 0) {
         if (!options->json) {
             rf_cli_print_help(options->program, nullptr);
-            (void)putchar('\n');
+            putchar('\n');
         }
         return rf_cli_fail_call(options, nullptr, code, error);
     }

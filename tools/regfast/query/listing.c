@@ -159,13 +159,12 @@ void rf_cli_print_omitted(const struct cli_counts *counts)
     const bool is_tty = rf_terminal(stdout).is_tty;
     (void)fflush(stdout); /* keep the order of the two streams */
     if (format_counts(counts->matching, matching, sizeof(matching)) == 0) {
-        (void)fputs(is_tty ? "No member matches.\n" : "", stderr);
+        fputs(is_tty ? "No member matches.\n" : "", stderr);
     } else if (format_counts(counts->omitted, omitted, sizeof(omitted)) == 0) {
         return;
     } else if (is_tty) {
-        (void)fprintf(stderr, "\nIn total: %s.\nNot shown: %s; -all shows them.\n", matching,
-                      omitted);
+        fprintf(stderr, "\nIn total: %s.\nNot shown: %s; -all shows them.\n", matching, omitted);
     } else {
-        (void)fprintf(stderr, "regfast: not shown: %s; -all shows them\n", omitted);
+        fprintf(stderr, "regfast: not shown: %s; -all shows them\n", omitted);
     }
 }

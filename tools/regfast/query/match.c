@@ -72,7 +72,7 @@ static void print_row(struct batch *batch, const struct regfast_key *key, const 
     for (size_t i = 0; i < count; i++) {
         rf_cli_print("\t%s", cells[i]);
     }
-    (void)putchar('\n');
+    putchar('\n');
 }
 
 static void print_match(struct batch *batch, size_t index)

@@ -320,7 +320,7 @@ static int run(struct watcher *watcher)
 
 static void log_library_line(const char *line)
 {
-    (void)fprintf(stderr, "regfast: %s\n", line);
+    fprintf(stderr, "regfast: %s\n", line);
 }
 
 int rf_cli_watch(const struct cli_options *options)

@@ -223,7 +223,7 @@ static void print_shares(const struct explanation *explanation, bool wants_all)
         add_share(&table, ring, indexes[i]);
     }
     free(indexes);
-    (void)putchar('\n');
+    putchar('\n');
     rf_table_print(&table, stdout);
     if (count < ring->members_count) {
         printf("%zu more in the ring; -all shows them\n", ring->members_count - count);
@@ -385,15 +385,15 @@ static void find_absent_pin(const struct cli_options *options, struct explanatio
     char path[CLI_PATH_SIZE];
     struct rf_error err = {};
     json_t *list = nullptr;
-    (void)snprintf(path, sizeof(path), "/v1/marks?kind=pin&group=%s", group);
+    snprintf(path, sizeof(path), "/v1/marks?kind=pin&group=%s", group);
     const bool is_read = rf_cli_api_send(options, "GET", path, nullptr, &list, &err) >= 0;
     const json_t *pins = json_object_get(list, "marks");
     for (size_t i = 0; is_read && i < json_array_size(pins); i++) {
         const json_t *pin = json_array_get(pins, i);
         if (strtoull(rf_cli_field(pin, "position", ""), nullptr, 16) == explanation->hash &&
             strcmp(rf_cli_field(pin, "state", ""), "absent") == 0) {
-            (void)snprintf(explanation->absent_pin, sizeof(explanation->absent_pin), "%s",
-                           rf_cli_field(pin, "id", ""));
+            snprintf(explanation->absent_pin, sizeof(explanation->absent_pin), "%s",
+                     rf_cli_field(pin, "id", ""));
         }
     }
     json_decref(list);

@@ -227,7 +227,7 @@ static bool are_alike(const struct cli_servers *a, const struct cli_servers *b)
     bool is_alike = has_tag(a->spec, b->spec.hash_tag);
     for (unsigned i = 0; is_alike && i < 10000; i++) {
         char key[sizeof("/4294967295")];
-        (void)snprintf(key, sizeof(key), "/%u", i * 2654435761U);
+        snprintf(key, sizeof(key), "/%u", i * 2654435761U);
         is_alike = strcmp(owner_of(a, key), owner_of(b, key)) == 0;
     }
     return is_alike;

@@ -68,7 +68,7 @@ static long cut_number(char *text)
 static bool has_weight_after_colon(enum rf_placement placement, const char *entry)
 {
     char host[RF_NAME_SIZE_MAX + 1];
-    (void)snprintf(host, sizeof(host), "%.*s", (int)strcspn(entry, " =@"), entry);
+    snprintf(host, sizeof(host), "%.*s", (int)strcspn(entry, " =@"), entry);
     const long weight = cut_number(host);
     if (weight < 0 || weight == 11211) {
         return false;
@@ -163,7 +163,7 @@ static void number_servers(struct cli_servers *servers)
     size_t number = 0;
     for (size_t i = 0; i < servers->count; i++) {
         do {
-            (void)snprintf(servers->numbers[i], sizeof(servers->numbers[i]), "%zu", ++number);
+            snprintf(servers->numbers[i], sizeof(servers->numbers[i]), "%zu", ++number);
         } while (servers->members[i].hash_key == nullptr &&
                  has_hash_key(servers, servers->numbers[i]));
         if (servers->members[i].hash_key == nullptr) {
@@ -219,7 +219,7 @@ static unsigned vary_port(enum rf_placement placement, const struct rf_weighted_
     if (id_port < 0 || id_port > UINT16_MAX) {
         return 0;
     }
-    (void)snprintf(end, sizeof(":65535"), ":%u", (uint16_t)id_port);
+    snprintf(end, sizeof(":65535"), ":%u", (uint16_t)id_port);
     return id_port == 80 ? 2 : 4;
 }
 

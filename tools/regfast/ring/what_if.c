@@ -70,7 +70,7 @@ static int parse_weight(const char *option, const char *text, uint32_t *ret_weig
     char name[64];
     struct rf_error err;
     uint64_t number;
-    (void)snprintf(name, sizeof(name), "what-if: weight of -%s", option);
+    snprintf(name, sizeof(name), "what-if: weight of -%s", option);
     if (rf_options_parse_number(name, text, 1, RF_REPLICAS_MAX, &number, &err) < 0) {
         return rf_cli_fail(-EINVAL, "%s", err.text);
     }
@@ -88,7 +88,7 @@ static int add_added(struct plan *plan, const char *text)
                                             at != nullptr && at[1] != '\0' ? at + 1 : nullptr};
     if (colon != nullptr) {
         char weight[REGFAST_NAME_SIZE];
-        (void)snprintf(weight, sizeof(weight), "%.*s", (int)(end - colon - 1), colon + 1);
+        snprintf(weight, sizeof(weight), "%.*s", (int)(end - colon - 1), colon + 1);
         int status = parse_weight("add", weight, &change.weight);
         if (status != CLI_OK) {
             return status;
@@ -409,7 +409,7 @@ static void print_moves(const struct plan *plan, size_t rows_max)
         rf_table_add(&table, "%.1f %%", 100 * rf_cli_share(move->positions));
         rest -= move->positions;
     }
-    (void)putchar('\n');
+    putchar('\n');
     rf_table_print(&table, stdout);
     if (shown < plan->moves_count) {
         printf("%zu more, together %.1f %%; -all shows them\n", plan->moves_count - shown,
@@ -465,7 +465,7 @@ static void print_rows(struct plan *plan, size_t rows_max)
         add_weight_and_share(&table, row->weight_before, row->before);
         add_weight_and_share(&table, row->weight_after, row->after);
     }
-    (void)putchar('\n');
+    putchar('\n');
     rf_table_print(&table, stdout);
     if (shown < plan->rows_count) {
         printf("%zu more with smaller changes; -all shows them\n", plan->rows_count - shown);
@@ -490,7 +490,7 @@ static void print_keys(const struct plan *plan)
         rf_table_add(&table, "%s", before != nullptr ? before : "(none)");
         rf_table_add(&table, "%s", after != nullptr ? after : "(none)");
     }
-    (void)putchar('\n');
+    putchar('\n');
     rf_table_print(&table, stdout);
 }
 

@@ -89,7 +89,7 @@ static int add_names(GENERAL_NAMES *names, const char *hosts, struct rf_error *e
             return rf_error_set(err, -EINVAL, "-hosts: name of %zu bytes, allowed %d", size,
                                 RF_HOST_SIZE_MAX);
         }
-        (void)snprintf(host, sizeof(host), "%.*s", (int)size, entry);
+        snprintf(host, sizeof(host), "%.*s", (int)size, entry);
         if ((code = add_name(names, host, err)) < 0) {
             return code;
         }
@@ -169,7 +169,7 @@ int rf_certificate_create_ca(struct rf_credential *ca, struct rf_error *err)
     /* With distinct names, a client that has another cluster's CA reports an unknown issuer, and
      * not a bad signature. */
     char name[sizeof("regfast CA 0123456789abcdef")];
-    (void)snprintf(name, sizeof(name), "regfast CA %016llx", (unsigned long long)rf_random_seed());
+    snprintf(name, sizeof(name), "regfast CA %016llx", (unsigned long long)rf_random_seed());
     ca->key = EVP_EC_gen("P-256");
     ca->certificate = begin(ca->key, name, RF_CA_DAYS);
     return ca->certificate != nullptr && sign(ca->certificate, extensions, ca) ? 0 : fail(err);

@@ -14,7 +14,7 @@
 const char *rf_directory_path(const char *dir, const char *name, char ret_path[PATH_MAX])
 {
     const size_t size = strlen(dir);
-    (void)snprintf(ret_path, PATH_MAX, "%s%s%s", dir, dir[size - 1] == '/' ? "" : "/", name);
+    snprintf(ret_path, PATH_MAX, "%s%s%s", dir, dir[size - 1] == '/' ? "" : "/", name);
     return ret_path;
 }
 

@@ -39,7 +39,7 @@ static void add_file(struct report *report, const char *dir, const char *name, c
 {
     const char *path = RF_DIRECTORY_PATH(dir, name);
     (void)json_array_append_new(report->files, rf_cli_json_name(path));
-    (void)fprintf(report->text, "%s: %s\n", path, use);
+    fprintf(report->text, "%s: %s\n", path, use);
 }
 
 static void add_expiry(struct report *report, const X509 *certificate, const X509 *ca)
@@ -47,10 +47,10 @@ static void add_expiry(struct report *report, const X509 *certificate, const X50
     struct tm end = {};
     (void)ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end);
     (void)strftime(report->expires, sizeof(report->expires), "%Y-%m-%d", &end);
-    (void)fprintf(report->text, "The certificate expires on %s; %s.\n", report->expires,
-                  ASN1_TIME_compare(X509_get0_notAfter(certificate), X509_get0_notAfter(ca)) < 0
-                      ? "regfast secure renew extends it"
-                      : "so does the CA, which must be replaced by then");
+    fprintf(report->text, "The certificate expires on %s; %s.\n", report->expires,
+            ASN1_TIME_compare(X509_get0_notAfter(certificate), X509_get0_notAfter(ca)) < 0
+                ? "regfast secure renew extends it"
+                : "so does the CA, which must be replaced by then");
 }
 
 static unsigned days_of(const struct cli_options *options)
@@ -189,8 +189,7 @@ static void add_dropped_names(struct report *report, const GENERAL_NAMES *old_na
         if (texts != nullptr && !rf_certificate_names_have(names, name)) {
             const char *text = sk_CONF_VALUE_value(texts, 0)->value;
             (void)json_array_append_new(report->removed, rf_cli_json_name(text));
-            (void)fprintf(report->text, "Dropped the name %s; to keep it, add it to -hosts.\n",
-                          text);
+            fprintf(report->text, "Dropped the name %s; to keep it, add it to -hosts.\n", text);
         }
         sk_CONF_VALUE_pop_free(texts, X509V3_conf_free);
     }
@@ -294,9 +293,9 @@ static int print_hash(FILE *line, const char *token, struct rf_error *err)
     if (!is_hashed) {
         return rf_error_set(err, -ENOMEM, "out of memory");
     }
-    (void)fputs(" sha256:", line);
+    fputs(" sha256:", line);
     for (size_t i = 0; i < sizeof(hash); i++) {
-        (void)fprintf(line, "%02x", hash[i]);
+        fprintf(line, "%02x", hash[i]);
     }
     return 0;
 }
@@ -314,12 +313,12 @@ static int format_line(char **words, int count, const char *token, char **ret_li
             code = rf_error_set(err, -EINVAL, "%s: expected one word, such as 'read:web-*'",
                                 RF_QUOTED(words[i]));
         }
-        (void)fprintf(line, "%s%s", i == 0 ? "" : " ", words[i]);
+        fprintf(line, "%s%s", i == 0 ? "" : " ", words[i]);
         if (code == 0 && i == 0 && token[0] != '\0') {
             code = print_hash(line, token, err);
         }
     }
-    (void)fputc('\n', line);
+    fputc('\n', line);
     if (fclose(line) != 0) {
         return rf_error_set(err, -ENOMEM, "out of memory");
     }
@@ -342,7 +341,7 @@ static int add_token(const char *dir, const char *name, char *token, const char 
                             RF_DIRECTORY_PATH(dir, RF_DIR_TOKENS), name, number);
     }
     char file[RF_TOKEN_NAME_SIZE_MAX + sizeof(".token")];
-    (void)snprintf(file, sizeof(file), "%s.token", name);
+    snprintf(file, sizeof(file), "%s.token", name);
     bool is_created = false;
     if (code == 0 && token[0] != '\0') {
         code =
@@ -386,15 +385,15 @@ static void add_grants(struct report *report, const char *line)
 {
     char *words = RF_MUST(strndup(line, strcspn(line, "\n")));
     char *rest;
-    (void)fprintf(report->text, "Removed %s with the grants:", strtok_r(words, " \t\r", &rest));
+    fprintf(report->text, "Removed %s with the grants:", strtok_r(words, " \t\r", &rest));
     for (const char *word;
          (word = strtok_r(nullptr, " \t\r", &rest)) != nullptr && word[0] != '#';) {
         if (strncmp(word, "sha256:", strlen("sha256:")) != 0) {
             (void)json_array_append_new(report->removed, rf_cli_json_name(word));
-            (void)fprintf(report->text, " %s", CLI_WORD(word));
+            fprintf(report->text, " %s", CLI_WORD(word));
         }
     }
-    (void)fputc('\n', report->text);
+    fputc('\n', report->text);
     free(words);
 }
 
@@ -424,7 +423,7 @@ static int run_revoke(const struct cli_options *options, const char *dir, struct
     rf_text_file_free(text);
     if (code == 0) {
         char file[RF_TOKEN_NAME_SIZE_MAX + sizeof(".token")];
-        (void)snprintf(file, sizeof(file), "%s.token", name);
+        snprintf(file, sizeof(file), "%s.token", name);
         (void)unlink(RF_DIRECTORY_PATH(dir, file)); /* it may have been moved */
         add_file(report, dir, RF_DIR_TOKENS, "copy it " DISTRIBUTE);
     }

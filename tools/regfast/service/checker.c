@@ -126,8 +126,8 @@ static void step_command(struct cli_checker *checker, uint64_t now_ns)
         end_attempt(checker, tree->first.exit_code == 0 ? RF_CHECK_PASSED : RF_CHECK_ERROR);
     }
     if (checker->phase != CLI_COMMAND_COUNTED && now_ns >= checker->deadline_ns) {
-        (void)snprintf(checker->reason, sizeof(checker->reason), "timed out after %u ms",
-                       checker->settings.timeout_ms);
+        snprintf(checker->reason, sizeof(checker->reason), "timed out after %u ms",
+                 checker->settings.timeout_ms);
         end_attempt(checker, RF_CHECK_TIMED_OUT);
     }
     if (checker->phase == CLI_COMMAND_COUNTED && now_ns >= checker->deadline_ns) {

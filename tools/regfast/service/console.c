@@ -51,7 +51,7 @@ void rf_cli_log(const struct cli_console *console, const char *format, ...)
         snprintf(line, sizeof(line), "regfast: %s '%.128s': ", console->command, console->id);
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(line + size, sizeof(line) - (size_t)size, format, arguments);
+    vsnprintf(line + size, sizeof(line) - (size_t)size, format, arguments);
     va_end(arguments);
     rf_async_log_put(console->err, line);
 }

@@ -16,8 +16,7 @@ constexpr int EXIT_SIGNAL = 128;
 static struct cli_exit exit_by_signal(int signal_number)
 {
     struct cli_exit end = {.exit_code = EXIT_SIGNAL + signal_number};
-    (void)snprintf(end.text, sizeof(end.text), "signal %d (%s)", signal_number,
-                   strsignal(signal_number));
+    snprintf(end.text, sizeof(end.text), "signal %d (%s)", signal_number, strsignal(signal_number));
     return end;
 }
 
@@ -27,7 +26,7 @@ static struct cli_exit exit_of(int status)
         return exit_by_signal(WTERMSIG(status));
     }
     struct cli_exit end = {.exit_code = WEXITSTATUS(status)};
-    (void)snprintf(end.text, sizeof(end.text), "exit code %d", end.exit_code);
+    snprintf(end.text, sizeof(end.text), "exit code %d", end.exit_code);
     return end;
 }
 
@@ -37,7 +36,7 @@ static void note_failure(struct cli_process_tree *tree, int error)
     tree->is_main_running = false;
     tree->ends_count = 1;
     tree->first.exit_code = error == ENOENT ? CLI_EXIT_NOT_FOUND : EXIT_CANNOT_RUN;
-    (void)snprintf(tree->first.text, sizeof(tree->first.text), "%s", strerror(error));
+    snprintf(tree->first.text, sizeof(tree->first.text), "%s", strerror(error));
     tree->main = tree->first;
 }
 

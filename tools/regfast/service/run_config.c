@@ -70,7 +70,7 @@ static int set_identity(struct cli_run_config *config, struct rf_error *err)
     struct regfast_register_options *registration = &config->options.registration;
     const uint16_t port = (uint16_t)config->options.port;
     if (registration->addr == nullptr) {
-        (void)snprintf(config->addr, sizeof(config->addr), ":%u", port);
+        snprintf(config->addr, sizeof(config->addr), ":%u", port);
         registration->addr = config->addr;
     }
     struct rf_host_port announced;
@@ -81,7 +81,7 @@ static int set_identity(struct cli_run_config *config, struct rf_error *err)
     if (registration->id == nullptr) {
         char host[HOST_NAME_MAX + 1] = "";
         (void)gethostname(host, sizeof(host));
-        (void)snprintf(config->id, sizeof(config->id), "%s-%u", host, announced.port);
+        snprintf(config->id, sizeof(config->id), "%s-%u", host, announced.port);
         registration->id = config->id;
     }
     config->port.endpoint = port != 0 ? (struct rf_host_port){.port = port} : announced;

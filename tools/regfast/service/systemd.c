@@ -66,8 +66,8 @@ static int open_relay(struct cli_systemd *systemd, const char *path, struct rf_e
         return rf_error_set(err, -errno, "cannot open a socket to relay NOTIFY_SOCKET: %s",
                             strerror(errno));
     }
-    (void)snprintf(systemd->notify_socket, sizeof(systemd->notify_socket), "NOTIFY_SOCKET=@%.16s",
-                   own.sun_path + 1);
+    snprintf(systemd->notify_socket, sizeof(systemd->notify_socket), "NOTIFY_SOCKET=@%.16s",
+             own.sun_path + 1);
     return 0;
 }
 
@@ -118,8 +118,8 @@ void rf_cli_systemd_pass_on(struct cli_systemd *systemd)
     for (int i = 0; i < systemd->sockets_count; i++) {
         (void)fcntl(FIRST_SOCKET_FD + i, F_SETFD, 0); /* it is open */
     }
-    (void)snprintf(systemd->listen_pid, CLI_SYSTEMD_VARIABLE_SIZE, "LISTEN_PID=%d", getpid());
-    (void)snprintf(systemd->watchdog_pid, CLI_SYSTEMD_VARIABLE_SIZE, "WATCHDOG_PID=%d", getpid());
+    snprintf(systemd->listen_pid, CLI_SYSTEMD_VARIABLE_SIZE, "LISTEN_PID=%d", getpid());
+    snprintf(systemd->watchdog_pid, CLI_SYSTEMD_VARIABLE_SIZE, "WATCHDOG_PID=%d", getpid());
     environ = systemd->environment;
 }
 
@@ -129,7 +129,7 @@ void rf_cli_systemd_pass_on(struct cli_systemd *systemd)
 static pid_t parent_of(pid_t pid)
 {
     char text[256];
-    (void)snprintf(text, sizeof(text), "/proc/%d/stat", pid);
+    snprintf(text, sizeof(text), "/proc/%d/stat", pid);
     const int fd = open(text, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
         return 0;

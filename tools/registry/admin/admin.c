@@ -38,17 +38,15 @@ static void execute(const struct rf_admin *admin, struct rf_pending_write *pendi
     const bool is_failed = err->code < 0;
     char command[RF_QUOTE_SIZE + 32]; /* never log a key */
     if (request->op == RF_ADMIN_FORCE_LEAVE) {
-        (void)snprintf(command, sizeof(command), "force-leave member=%s",
-                       RF_QUOTED(request->argument));
+        snprintf(command, sizeof(command), "force-leave member=%s", RF_QUOTED(request->argument));
     } else if (request->op == RF_ADMIN_CLUSTER_SIZE) {
-        (void)snprintf(command, sizeof(command), "cluster-size size=%u", request->size);
+        snprintf(command, sizeof(command), "cluster-size size=%u", request->size);
     } else if (request->op == RF_ADMIN_PANIC_THRESHOLD) {
-        (void)snprintf(command, sizeof(command),
-                       request->percent < 0 ? "panic-threshold" : "panic-threshold percent=%d",
-                       request->percent);
+        snprintf(command, sizeof(command),
+                 request->percent < 0 ? "panic-threshold" : "panic-threshold percent=%d",
+                 request->percent);
     } else {
-        (void)snprintf(command, sizeof(command), "keyring operation=%s",
-                       rf_admin_op_name(request->op));
+        snprintf(command, sizeof(command), "keyring operation=%s", rf_admin_op_name(request->op));
     }
     rf_log(&admin->log, RF_LOG_INFO, "admin command=%s uid=%u pid=%u result=%s%s%s%s", command,
            request->uid, request->pid,

@@ -80,7 +80,7 @@ void rf_notify_send(const struct rf_notify *notify, int fd, const char *format, 
     char text[MESSAGE_SIZE];
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(text, sizeof(text), format, args); /* a long status is truncated */
+    vsnprintf(text, sizeof(text), format, args); /* a long status is truncated */
     va_end(args);
     int code = send_message(notify, fd, &(struct iovec){text, strlen(text)});
     if (code < 0) {

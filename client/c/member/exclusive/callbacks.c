@@ -55,7 +55,7 @@ void rf_exclusive_queue_line(void *context, enum rf_log_level level, const char 
     strcpy(queued->text, line);
     rf_list_append(&exclusive->lines, &queued->link);
     exclusive->lines_count++;
-    (void)pthread_cond_signal(&exclusive->has_notifications);
+    pthread_cond_signal(&exclusive->has_notifications);
 }
 
 void rf_exclusive_warn(struct rf_exclusive *exclusive, enum rf_warning warning, const char *format,
@@ -69,7 +69,7 @@ void rf_exclusive_warn(struct rf_exclusive *exclusive, enum rf_warning warning, 
     char text[WARNING_SIZE];
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(text, sizeof(text), format, arguments);
+    vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
     rf_log(&exclusive->log, RF_LOG_WARN, "%s%s", text, limit->suffix);
 }
@@ -94,7 +94,7 @@ void rf_exclusive_notify_change(struct rf_exclusive *exclusive)
 {
     if (exclusive->options.on_change != nullptr) {
         exclusive->has_gate_changed = true;
-        (void)pthread_cond_signal(&exclusive->has_notifications);
+        pthread_cond_signal(&exclusive->has_notifications);
     }
 }
 
@@ -110,7 +110,7 @@ static bool deliver_notifications(struct rf_exclusive *exclusive)
     if (line != nullptr) {
         exclusive->lines_count--;
     }
-    (void)pthread_mutex_unlock(&exclusive->mutex);
+    pthread_mutex_unlock(&exclusive->mutex);
     if (has_gate_changed) {
         exclusive->options.on_change(exclusive->options.context);
     }
@@ -118,7 +118,7 @@ static bool deliver_notifications(struct rf_exclusive *exclusive)
         line->log(exclusive->options.context, line->text);
         free(line);
     }
-    (void)pthread_mutex_lock(&exclusive->mutex);
+    pthread_mutex_lock(&exclusive->mutex);
     return true;
 }
 
@@ -126,7 +126,7 @@ void *rf_exclusive_run_notifications(void *context)
 {
     struct rf_exclusive *exclusive = context;
     (void)pthread_setname_np(pthread_self(), "rf-notify");
-    (void)pthread_mutex_lock(&exclusive->mutex);
+    pthread_mutex_lock(&exclusive->mutex);
     for (;;) {
         const bool has_delivered = deliver_notifications(exclusive);
         if (has_delivered) {
@@ -135,9 +135,9 @@ void *rf_exclusive_run_notifications(void *context)
         if (exclusive->ends_notifications) {
             break;
         }
-        (void)pthread_cond_wait(&exclusive->has_notifications, &exclusive->mutex);
+        pthread_cond_wait(&exclusive->has_notifications, &exclusive->mutex);
     }
-    (void)pthread_mutex_unlock(&exclusive->mutex);
+    pthread_mutex_unlock(&exclusive->mutex);
     return nullptr;
 }
 
@@ -166,7 +166,7 @@ void rf_exclusive_clear(void *context, struct rf_cleanup *cleanup)
     struct task *task = rf_calloc_waiting(sizeof(*task));
     task->cleanup = cleanup;
     rf_list_append(&exclusive->cleanups, &task->link);
-    (void)pthread_cond_signal(&exclusive->has_cleanups);
+    pthread_cond_signal(&exclusive->has_cleanups);
 }
 
 /* Calls the application's functions for a cleanup, and returns whether they have succeeded. */
@@ -193,11 +193,11 @@ static bool clean(const struct regfast_exclusive_options *options, const struct 
 /* Releases the mutex while it calls the application. */
 static void run_task(struct rf_exclusive *exclusive, struct task *task)
 {
-    (void)pthread_mutex_unlock(&exclusive->mutex);
-    (void)pthread_mutex_lock(&exclusive->calling);
+    pthread_mutex_unlock(&exclusive->mutex);
+    pthread_mutex_lock(&exclusive->calling);
     const bool is_done = clean(&exclusive->options, task->cleanup);
-    (void)pthread_mutex_unlock(&exclusive->calling);
-    (void)pthread_mutex_lock(&exclusive->mutex);
+    pthread_mutex_unlock(&exclusive->calling);
+    pthread_mutex_lock(&exclusive->mutex);
     if (is_done) {
         rf_machine_cleared(&exclusive->machine, task->cleanup);
         rf_exclusive_wake(exclusive);
@@ -228,7 +228,7 @@ void *rf_exclusive_run_cleanups(void *context)
 {
     struct rf_exclusive *exclusive = context;
     (void)pthread_setname_np(pthread_self(), "rf-cleanup");
-    (void)pthread_mutex_lock(&exclusive->mutex);
+    pthread_mutex_lock(&exclusive->mutex);
     while (exclusive->cleanups.first != nullptr || !exclusive->ends_cleanups) {
         struct task *task = earliest_task(exclusive);
         if (task != nullptr && (task->due_ns <= rf_clock_ns() || exclusive->ends_cleanups)) {
@@ -236,8 +236,8 @@ void *rf_exclusive_run_cleanups(void *context)
             continue;
         }
         const struct timespec end = rf_clock_timespec(task != nullptr ? task->due_ns : UINT64_MAX);
-        (void)pthread_cond_timedwait(&exclusive->has_cleanups, &exclusive->mutex, &end);
+        pthread_cond_timedwait(&exclusive->has_cleanups, &exclusive->mutex, &end);
     }
-    (void)pthread_mutex_unlock(&exclusive->mutex);
+    pthread_mutex_unlock(&exclusive->mutex);
     return nullptr;
 }

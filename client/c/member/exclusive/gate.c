@@ -24,14 +24,14 @@ void rf_gate_init(struct rf_gate *gate, sem_t *on_release, bool reports_writes)
     gate->on_release = on_release;
     gate->served.placement = RF_PLACEMENT_V2;
     gate->multiplier = rf_random_seed() | 1;
-    (void)pthread_mutex_init(&gate->mutex, nullptr); /* It cannot fail without attributes. */
+    pthread_mutex_init(&gate->mutex, nullptr); /* It cannot fail without attributes. */
     rf_cond_init(&gate->has_changed);
 }
 
 void rf_gate_fini(struct rf_gate *gate)
 {
-    (void)pthread_cond_destroy(&gate->has_changed);
-    (void)pthread_mutex_destroy(&gate->mutex);
+    pthread_cond_destroy(&gate->has_changed);
+    pthread_mutex_destroy(&gate->mutex);
 }
 
 /* ---- requests ---- */
@@ -72,7 +72,7 @@ int rf_gate_acquire(struct rf_gate *gate, const void *key, size_t key_size, uint
         return -ENOMEM;
     }
     *permit = (struct regfast_permit){.gate = gate};
-    (void)pthread_mutex_lock(&gate->mutex);
+    pthread_mutex_lock(&gate->mutex);
     int code = try_to_admit(gate, key, key_size, permit);
     if (code == -ETIMEDOUT && timeout_ms > 0) {
         const struct timespec end = rf_clock_timespec(rf_clock_ns() + timeout_ms * RF_MS);
@@ -84,7 +84,7 @@ int rf_gate_acquire(struct rf_gate *gate, const void *key, size_t key_size, uint
             code = try_to_admit(gate, key, key_size, permit);
         }
     }
-    (void)pthread_mutex_unlock(&gate->mutex);
+    pthread_mutex_unlock(&gate->mutex);
     if (code < 0) {
         free(permit);
         return code;
@@ -95,10 +95,10 @@ int rf_gate_acquire(struct rf_gate *gate, const void *key, size_t key_size, uint
 
 int rf_gate_serves(struct rf_gate *gate, const void *key, size_t key_size)
 {
-    (void)pthread_mutex_lock(&gate->mutex);
+    pthread_mutex_lock(&gate->mutex);
     const uint64_t position = rf_placement_hash(gate->served.placement, key, key_size);
     const bool is_served = rf_set_contains(gate->served.ranges, position) && is_open(gate);
-    (void)pthread_mutex_unlock(&gate->mutex);
+    pthread_mutex_unlock(&gate->mutex);
     return atomic_load(&gate->has_left) ? -ESHUTDOWN : is_served;
 }
 
@@ -135,9 +135,9 @@ void regfast_permit_mark_written(struct regfast_permit *permit)
     if (permit == nullptr) {
         return;
     }
-    (void)pthread_mutex_lock(&permit->gate->mutex);
+    pthread_mutex_lock(&permit->gate->mutex);
     note_use(permit->gate, permit->position);
-    (void)pthread_mutex_unlock(&permit->gate->mutex);
+    pthread_mutex_unlock(&permit->gate->mutex);
 }
 
 void regfast_release(struct regfast_permit *permit)
@@ -146,7 +146,7 @@ void regfast_release(struct regfast_permit *permit)
         return;
     }
     struct rf_gate *gate = permit->gate;
-    (void)pthread_mutex_lock(&gate->mutex);
+    pthread_mutex_lock(&gate->mutex);
     rf_list_remove(&gate->permits, &permit->link);
     gate->permits_count--;
     if (!gate->reports_writes) {
@@ -155,7 +155,7 @@ void regfast_release(struct regfast_permit *permit)
     if (atomic_load(&permit->is_stopped)) {
         (void)sem_post(gate->on_release); /* It fails only if it has been posted very often. */
     }
-    (void)pthread_mutex_unlock(&gate->mutex);
+    pthread_mutex_unlock(&gate->mutex);
     free(permit);
 }
 
@@ -163,54 +163,54 @@ void regfast_release(struct regfast_permit *permit)
 
 bool rf_gate_allow_refusals(struct rf_gate *gate)
 {
-    (void)pthread_mutex_lock(&gate->mutex);
+    pthread_mutex_lock(&gate->mutex);
     const bool is_change = !gate->may_refuse;
     gate->may_refuse = true;
     if (is_change) {
-        (void)pthread_cond_broadcast(&gate->has_changed);
+        pthread_cond_broadcast(&gate->has_changed);
     }
-    (void)pthread_mutex_unlock(&gate->mutex);
+    pthread_mutex_unlock(&gate->mutex);
     return is_change;
 }
 
 bool rf_gate_keep_open_until(struct rf_gate *gate, uint64_t deadline_ns)
 {
-    (void)pthread_mutex_lock(&gate->mutex);
+    pthread_mutex_lock(&gate->mutex);
     const bool was_closed = !is_open(gate);
     gate->open_until_ns = deadline_ns;
     if (was_closed) {
-        (void)pthread_cond_broadcast(&gate->has_changed);
+        pthread_cond_broadcast(&gate->has_changed);
     }
-    (void)pthread_mutex_unlock(&gate->mutex);
+    pthread_mutex_unlock(&gate->mutex);
     return was_closed;
 }
 
 void rf_gate_admit(struct rf_gate *gate, struct rf_keys keys)
 {
-    (void)pthread_mutex_lock(&gate->mutex);
+    pthread_mutex_lock(&gate->mutex);
     gate->served = keys;
     RF_LIST_EACH(permit, &gate->permits, struct regfast_permit, link) {
         if (!rf_set_contains(keys.ranges, permit->position)) {
             atomic_store(&permit->is_stopped, true);
         }
     }
-    (void)pthread_cond_broadcast(&gate->has_changed);
-    (void)pthread_mutex_unlock(&gate->mutex);
+    pthread_cond_broadcast(&gate->has_changed);
+    pthread_mutex_unlock(&gate->mutex);
 }
 
 void rf_gate_delay(struct rf_gate *gate, const struct rf_set *keys)
 {
-    (void)pthread_mutex_lock(&gate->mutex);
+    pthread_mutex_lock(&gate->mutex);
     gate->delayed = keys;
-    (void)pthread_cond_broadcast(&gate->has_changed);
-    (void)pthread_mutex_unlock(&gate->mutex);
+    pthread_cond_broadcast(&gate->has_changed);
+    pthread_mutex_unlock(&gate->mutex);
 }
 
 void rf_gate_track(struct rf_gate *gate, const struct rf_set *keys)
 {
-    (void)pthread_mutex_lock(&gate->mutex);
+    pthread_mutex_lock(&gate->mutex);
     gate->tracked = keys;
-    (void)pthread_mutex_unlock(&gate->mutex);
+    pthread_mutex_unlock(&gate->mutex);
 }
 
 /* Takes the mutex, and returns an array for *count positions, which it has allocated without it. */
@@ -219,12 +219,12 @@ static uint64_t *lock_with_array(struct rf_gate *gate, const size_t *count)
     uint64_t *positions = nullptr;
     for (size_t capacity = 64;;) {
         positions = rf_realloc_waiting(positions, capacity * sizeof(positions[0]));
-        (void)pthread_mutex_lock(&gate->mutex);
+        pthread_mutex_lock(&gate->mutex);
         if (*count <= capacity) {
             return positions;
         }
         capacity = 2 * *count;
-        (void)pthread_mutex_unlock(&gate->mutex);
+        pthread_mutex_unlock(&gate->mutex);
     }
 }
 
@@ -236,7 +236,7 @@ const struct rf_set *rf_gate_busy(struct rf_gate *gate, struct rf_heap *heap)
         positions[count] = permit->position;
         count++;
     }
-    (void)pthread_mutex_unlock(&gate->mutex);
+    pthread_mutex_unlock(&gate->mutex);
     const struct rf_set *busy = rf_set_of(heap, positions, count);
     free(positions);
     return busy;
@@ -245,10 +245,10 @@ const struct rf_set *rf_gate_busy(struct rf_gate *gate, struct rf_heap *heap)
 const struct rf_set *rf_gate_awaited(struct rf_gate *gate, struct rf_heap *heap)
 {
     uint64_t positions[RF_AWAITED_MAX];
-    (void)pthread_mutex_lock(&gate->mutex);
+    pthread_mutex_lock(&gate->mutex);
     const size_t count = MIN(gate->awaited_count, RF_AWAITED_MAX);
     memcpy(positions, gate->awaited, count * sizeof(positions[0]));
-    (void)pthread_mutex_unlock(&gate->mutex);
+    pthread_mutex_unlock(&gate->mutex);
     return rf_set_of(heap, positions, count);
 }
 
@@ -262,7 +262,7 @@ const struct rf_set *rf_gate_take_used(struct rf_gate *gate, struct rf_heap *hea
         gate->used_count--;
         *find_use(gate, gate->used[gate->used_count]) = 0;
     }
-    (void)pthread_mutex_unlock(&gate->mutex);
+    pthread_mutex_unlock(&gate->mutex);
     const struct rf_set *used =
         count > RF_USED_MAX ? rf_set_all(heap) : rf_set_of(heap, positions, count);
     free(positions);

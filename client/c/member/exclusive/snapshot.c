@@ -12,9 +12,8 @@ static struct rf_owned_arc find_arc(const void *ring, uint64_t first)
     return (struct rf_owned_arc){{first, last}, rf_ring_owner(ring, last)};
 }
 
-static bool add_arc(void *builder, uint64_t first, uint64_t last, uint16_t slot)
+static bool add_arc(void *builder, uint64_t first, uint64_t last, uint16_t)
 {
-    (void)slot;
     rf_set_add(builder, (struct rf_range){first, last});
     return true;
 }

@@ -256,8 +256,7 @@ int rf_handover_new(const struct regfast_register_options *options, struct rf_ru
         .held = rf_hazard_record_acquire(hazard),
         .spare = rf_hazard_record_acquire(hazard),
     };
-    (void)snprintf(handover->id, sizeof(handover->id), "%s",
-                   options->id != nullptr ? options->id : "");
+    snprintf(handover->id, sizeof(handover->id), "%s", options->id != nullptr ? options->id : "");
     if (handover->held == nullptr || handover->spare == nullptr) {
         rf_handover_free(handover);
         return rf_error_set(err, -ENOMEM, "no memory for a registration");

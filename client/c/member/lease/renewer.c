@@ -173,7 +173,7 @@ static void finish(struct rf_lease_renewer *renewer, int code, const char *text)
     renewer->holder = nullptr;
     renewer->state = REGFAST_REGISTRATION_LEFT;
     renewer->status.code = code;
-    (void)snprintf(renewer->status.text, sizeof(renewer->status.text), "%s", text);
+    snprintf(renewer->status.text, sizeof(renewer->status.text), "%s", text);
 }
 
 /* A round in progress goes on at its pace, so that frequent changes cannot delay a failover. */
@@ -559,13 +559,13 @@ static void *run(void *context)
         uint64_t deadline_ns = 0;
         eventfd_t wakes;
         (void)eventfd_read(renewer->wake_fd, &wakes); /* fails if there is none */
-        (void)pthread_mutex_lock(&lock);
+        pthread_mutex_lock(&lock);
         const size_t count = renewer->is_stopping ? 0 : step(renewer, fds, &deadline_ns);
         const int state = is_above_quota(renewer) ? REGFAST_REGISTRATION_JOINING : renewer->state;
         deadline_ns =
             rf_earlier(deadline_ns, rf_credentials_poll(&renewer->credentials, rf_clock_ns()));
-        (void)pthread_cond_broadcast(&renewer->has_stepped);
-        (void)pthread_mutex_unlock(&lock);
+        pthread_cond_broadcast(&renewer->has_stepped);
+        pthread_mutex_unlock(&lock);
         renewer->on_state(renewer->context, state);
         if (count == 0 || state == REGFAST_REGISTRATION_LEFT) {
             return nullptr;
@@ -581,12 +581,12 @@ static void *run(void *context)
 
 static void before_fork(void)
 {
-    (void)pthread_mutex_lock(&lock);
+    pthread_mutex_lock(&lock);
 }
 
 static void after_fork(void)
 {
-    (void)pthread_mutex_unlock(&lock);
+    pthread_mutex_unlock(&lock);
 }
 
 /* A child that kept the connection open would hide the crash of its parent. */
@@ -638,7 +638,7 @@ static int set_request(struct rf_lease_renewer *renewer, const struct rf_lease_r
         own->lease.member.addr = "localhost:1"; /* only for the check */
     }
     const int code = rf_lease_request_check(own, err);
-    (void)snprintf(renewer->addr, sizeof(renewer->addr), "%s", request->lease.member.addr);
+    snprintf(renewer->addr, sizeof(renewer->addr), "%s", request->lease.member.addr);
     own->lease.member.addr = renewer->addr;
     own->is_held = true;
     return code;
@@ -650,7 +650,7 @@ static int start_thread(struct rf_lease_renewer *renewer, struct rf_error *err)
     (void)pthread_once(&once, add_fork_handlers);
     renewer->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     int code = renewer->wake_fd < 0 ? -errno : handlers_code;
-    (void)pthread_mutex_lock(&lock);
+    pthread_mutex_lock(&lock);
     renewer->request.lease.member.instance = new_instance();
     if (code == 0) {
         code = rf_thread_start(&renewer->thread, run, renewer);
@@ -658,14 +658,14 @@ static int start_thread(struct rf_lease_renewer *renewer, struct rf_error *err)
     if (code == 0) {
         rf_list_append(&renewers, &renewer->link);
     }
-    (void)pthread_mutex_unlock(&lock);
+    pthread_mutex_unlock(&lock);
     return code < 0 ? rf_error_set(err, code, "no thread for a lease: %s", rf_strerror(code)) : 0;
 }
 
 static void destroy(struct rf_lease_renewer *renewer)
 {
     rf_close(&renewer->wake_fd);
-    (void)pthread_cond_destroy(&renewer->has_stepped);
+    pthread_cond_destroy(&renewer->has_stepped);
     rf_registries_fini(&renewer->registries);
     rf_credentials_fini(&renewer->credentials);
     free(renewer);
@@ -717,7 +717,7 @@ void rf_lease_renewer_free(struct rf_lease_renewer *renewer)
     if (renewer == nullptr) {
         return;
     }
-    (void)pthread_mutex_lock(&lock);
+    pthread_mutex_lock(&lock);
     if (renewer->request.sequence > 0 && !is_leaving(renewer)) {
         await(renewer, &renewer->is_answered, FLUSH_TIMEOUT_MS);
     }
@@ -726,7 +726,7 @@ void rf_lease_renewer_free(struct rf_lease_renewer *renewer)
         rf_lease_attempt_close(&renewer->attempts[i], false); /* as in a crash */
     }
     rf_list_remove(&renewers, &renewer->link);
-    (void)pthread_mutex_unlock(&lock);
+    pthread_mutex_unlock(&lock);
     wake(renewer);
     (void)pthread_join(renewer->thread, nullptr);
     destroy(renewer);
@@ -735,7 +735,7 @@ void rf_lease_renewer_free(struct rf_lease_renewer *renewer)
 int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed, uint32_t timeout_ms)
 {
     int code = 0;
-    (void)pthread_mutex_lock(&lock);
+    pthread_mutex_lock(&lock);
     const bool is_unknown = !renewer->was_answered && rf_is_refusal(renewer->status.code);
     if (renewer->request.sequence > 0 && !is_unknown &&
         renewer->state != REGFAST_REGISTRATION_LEFT) {
@@ -748,7 +748,7 @@ int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed, u
                                                            : -ETIMEDOUT;
     }
     renewer->is_stopping = true;
-    (void)pthread_mutex_unlock(&lock);
+    pthread_mutex_unlock(&lock);
     return code;
 }
 
@@ -757,19 +757,19 @@ int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed, u
 int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_SIZE_MAX + 1],
                             struct rf_error *err)
 {
-    (void)pthread_mutex_lock(&lock);
+    pthread_mutex_lock(&lock);
     memcpy(addr, renewer->addr, sizeof(renewer->addr));
     const struct rf_error status =
         is_above_quota(renewer) ? renewer->weight_error : renewer->status;
-    (void)pthread_mutex_unlock(&lock);
+    pthread_mutex_unlock(&lock);
     return status.code == 0 ? 0 : rf_error_set(err, status.code, "%s", status.text);
 }
 
 bool rf_lease_renewer_is_answered(struct rf_lease_renewer *renewer)
 {
-    (void)pthread_mutex_lock(&lock);
+    pthread_mutex_lock(&lock);
     const bool is_answered = renewer->is_answered && !renewer->has_fallback;
-    (void)pthread_mutex_unlock(&lock);
+    pthread_mutex_unlock(&lock);
     return is_answered;
 }
 
@@ -785,10 +785,10 @@ uint64_t rf_lease_renewer_instance(const struct rf_lease_renewer *renewer)
 
 bool rf_lease_renewer_is_secured(struct rf_lease_renewer *renewer)
 {
-    (void)pthread_mutex_lock(&lock);
+    pthread_mutex_lock(&lock);
     const bool is_secured =
         renewer->credentials.tls != nullptr || renewer->credentials.token[0] != '\0';
-    (void)pthread_mutex_unlock(&lock);
+    pthread_mutex_unlock(&lock);
     return is_secured;
 }
 
@@ -797,7 +797,7 @@ bool rf_lease_renewer_is_secured(struct rf_lease_renewer *renewer)
 static void report_lease(void *context, struct rf_lifecycle *life)
 {
     struct rf_lease_renewer *renewer = context;
-    (void)pthread_mutex_lock(&lock);
+    pthread_mutex_lock(&lock);
     if (renewer->stored_sequence != 0) {
         rf_lifecycle_stored(life, renewer->stored_weights,
                             renewer->state == REGFAST_REGISTRATION_WAITING);
@@ -811,7 +811,7 @@ static void report_lease(void *context, struct rf_lifecycle *life)
         renewer->has_new_weight_error = false;
         rf_lifecycle_refused(life, renewer->fields.weights);
     }
-    (void)pthread_mutex_unlock(&lock);
+    pthread_mutex_unlock(&lock);
 }
 
 static bool are_reports_equal(const struct rf_load_report *a, const struct rf_load_report *b)
@@ -894,13 +894,13 @@ static int publish(void *context, const struct rf_lifecycle *life, unsigned part
     if (life->phase == RF_PHASE_READING) {
         return 0;
     }
-    (void)pthread_mutex_lock(&lock);
+    pthread_mutex_lock(&lock);
     const int code = set_fields(renewer, &life->fields, err);
     if (renewer->has_fallback != life->is_refused) {
         renewer->has_fallback = life->is_refused;
         wake(renewer);
     }
-    (void)pthread_mutex_unlock(&lock);
+    pthread_mutex_unlock(&lock);
     return code;
 }
 

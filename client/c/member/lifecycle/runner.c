@@ -28,13 +28,13 @@ struct rf_runner {
 
 struct rf_lifecycle *rf_runner_lock(struct rf_runner *runner)
 {
-    (void)pthread_mutex_lock(&runner->mutex);
+    pthread_mutex_lock(&runner->mutex);
     return &runner->life;
 }
 
 void rf_runner_unlock(struct rf_runner *runner)
 {
-    (void)pthread_mutex_unlock(&runner->mutex);
+    pthread_mutex_unlock(&runner->mutex);
 }
 
 void rf_runner_wake(struct rf_runner *runner)
@@ -45,7 +45,7 @@ void rf_runner_wake(struct rf_runner *runner)
 void rf_runner_wait(struct rf_runner *runner, uint64_t deadline_ns)
 {
     const struct timespec end = rf_clock_timespec(deadline_ns);
-    (void)pthread_cond_timedwait(&runner->has_stepped, &runner->mutex, &end);
+    pthread_cond_timedwait(&runner->has_stepped, &runner->mutex, &end);
 }
 
 /* ---- steps ---- */
@@ -63,7 +63,7 @@ static bool step_and_publish(struct rf_runner *runner, unsigned parts)
 {
     struct rf_lifecycle *life = &runner->life;
     wake_at(runner, rf_lifecycle_step(life, rf_clock_ns()));
-    (void)pthread_cond_broadcast(&runner->has_stepped);
+    pthread_cond_broadcast(&runner->has_stepped);
     if (life->phase == RF_PHASE_LEFT) {
         return false;
     }
@@ -251,8 +251,8 @@ struct rf_runner *rf_runner_new(const struct regfast_register_options *options)
     if (runner == nullptr) {
         return nullptr;
     }
-    (void)sem_init(&runner->has_work, 0, 0);           /* cannot fail with these arguments */
-    (void)pthread_mutex_init(&runner->mutex, nullptr); /* nor this */
+    (void)sem_init(&runner->has_work, 0, 0);     /* cannot fail with these arguments */
+    pthread_mutex_init(&runner->mutex, nullptr); /* nor this */
     rf_cond_init(&runner->has_stepped);
     const uint32_t limit_ms = options->handover_timeout_ms;
     const struct rf_lifecycle_options own = {
@@ -293,8 +293,8 @@ void rf_runner_close(struct rf_runner *runner)
 
 void rf_runner_free(struct rf_runner *runner)
 {
-    (void)pthread_cond_destroy(&runner->has_stepped);
-    (void)pthread_mutex_destroy(&runner->mutex);
+    pthread_cond_destroy(&runner->has_stepped);
+    pthread_mutex_destroy(&runner->mutex);
     (void)sem_destroy(&runner->has_work);
     free(runner);
 }

@@ -229,9 +229,8 @@ static void on_renewed(void *context, struct rf_etcd_renewal *renewal, int64_t r
     move(job, RF_ETCD_JOB_READY);
 }
 
-static void on_granted(void *context, const void *response, const struct rf_error *failure)
+static void on_granted(void *context, const void *, const struct rf_error *failure)
 {
-    (void)response;
     struct rf_etcd_job *job = context;
     job->jobs->grants_count--;
     if (failure != nullptr) {

@@ -68,7 +68,7 @@ static struct rf_etcd_leases *of_backend(struct rf_lease_backend *backend)
 static void lock(const struct rf_etcd_leases *self)
 {
     /* Locking cannot fail, because this thread does not hold the mutex yet. */
-    (void)pthread_mutex_lock(&self->backend.shared->mutex);
+    pthread_mutex_lock(&self->backend.shared->mutex);
 }
 
 static void unlock(const struct rf_etcd_leases *self)
@@ -320,9 +320,8 @@ static int plan_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job, struct r
 
 /* ---- the end of a job ---- */
 
-static bool has_token(void *wanted, const char *token, const char *group)
+static bool has_token(void *wanted, const char *token, const char *)
 {
-    (void)group;
     return rf_text_is_equal(wanted, token);
 }
 

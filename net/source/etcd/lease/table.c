@@ -436,8 +436,8 @@ void rf_etcd_table_report(struct rf_etcd_table *table, const struct rf_lease *le
     if (check != nullptr && rf_lease_is_same_target(lease_of(instance), lease)) {
         check->own = *result;
         check->own.output = nullptr;
-        (void)snprintf(check->output, sizeof(check->output), "%s",
-                       result->output != nullptr ? result->output : "");
+        snprintf(check->output, sizeof(check->output), "%s",
+                 result->output != nullptr ? result->output : "");
         rf_etcd_table_queue(table, record, RF_ETCD_DUE, true);
     }
 }

@@ -143,7 +143,7 @@ int main(int argc, char **argv)
         while (count < wanted) {
             start_caller(count++, has_threads);
         }
-        (void)puts("");
+        puts("");
         (void)fflush(stdout);
     }
     is_stopping = true;

@@ -177,9 +177,8 @@ static int run_gaps(void)
     return printf("%u", gaps_count);
 }
 
-static int send_transfer(void *context, const struct regfast_transfer *transfer)
+static int send_transfer(void *, const struct regfast_transfer *transfer)
 {
-    (void)context;
     char keys[LINE_SIZE] = "";
     for (uint8_t key = 0; key < (uint8_t)KEYS_COUNT; key++) {
         if (regfast_transfer_includes(transfer, &key, 1) == 1) {
@@ -360,7 +359,7 @@ static const char *error_name(int code)
 
 static void log_line(const char *line)
 {
-    (void)fprintf(stderr, "%s\n", line);
+    fprintf(stderr, "%s\n", line);
 }
 
 int main(int argc, char **argv)

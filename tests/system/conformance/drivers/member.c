@@ -17,41 +17,26 @@ constexpr int LINE_SIZE = 4096;
 static struct regfast_register_options options = {.size = sizeof(options)};
 static struct regfast_registration *member;
 
-static int pack(void *context, const struct regfast_keys *keys, struct regfast_message *message)
+static int pack(void *, const struct regfast_keys *, struct regfast_message *)
 {
-    (void)context;
-    (void)keys;
-    (void)message;
     return 0;
 }
 
-static int install(void *context, const void *key, size_t key_size, const void *value,
-                   size_t value_size)
+static int install(void *, const void *, size_t, const void *, size_t)
 {
-    (void)context;
-    (void)key;
-    (void)key_size;
-    (void)value;
-    (void)value_size;
     return -ENOTSUP;
 }
 
-static void drop(void *context, const struct regfast_keys *keys)
+static void drop(void *, const struct regfast_keys *)
 {
-    (void)context;
-    (void)keys;
 }
 
-static void ignore_loss(void *context, const struct regfast_keys *keys, const char *reason)
+static void ignore_loss(void *, const struct regfast_keys *, const char *)
 {
-    (void)context;
-    (void)keys;
-    (void)reason;
 }
 
-static void fail_to_send(void *context, struct regfast_message *message)
+static void fail_to_send(void *, struct regfast_message *message)
 {
-    (void)context;
     strcpy(message->reply, "this member has no transport");
 }
 
@@ -129,7 +114,7 @@ int main(int argc, char **argv)
     }
     char line[LINE_SIZE];
     while (fgets(line, sizeof(line), stdin) != nullptr) {
-        (void)puts(reply_of(run(line)));
+        puts(reply_of(run(line)));
         (void)fflush(stdout);
     }
     regfast_registration_free(member);

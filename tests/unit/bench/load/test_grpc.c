@@ -59,9 +59,8 @@ static const char *right(uint32_t position)
 }
 
 /* A connection with DEPTH calls under way. */
-static int begin(void **state)
+static int begin(void **)
 {
-    (void)state;
     const struct rf_bench_workload_config config = {.protocol = RF_BENCH_REGISTRY_GRPC,
                                                     .group = "web",
                                                     .keys_count = 500,
@@ -77,18 +76,16 @@ static int begin(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int end(void **)
 {
-    (void)state;
     rf_bench_grpc_free(grpc);
     rf_bench_oracle_free(oracle);
     rf_bench_workload_fini(&workload);
     return 0;
 }
 
-static void replies_in_any_order_are_checked_and_make_room(void **state)
+static void replies_in_any_order_are_checked_and_make_room(void **)
 {
-    (void)state;
     for (uint32_t i = DEPTH; i-- > 0;) {
         reply(i, right(i), MESSAGE_SIZE, '0');
     }
@@ -98,9 +95,8 @@ static void replies_in_any_order_are_checked_and_make_room(void **state)
     assert_int_equal(totals.checked, DEPTH + 1);
 }
 
-static void any_other_message_is_doubtful(void **state)
+static void any_other_message_is_doubtful(void **)
 {
-    (void)state;
     reply(0, messages[1 - oracle->slots[0]], MESSAGE_SIZE, '0');
     reply(1, right(1), MESSAGE_SIZE - 1, '0');
     reply(2, right(2), MESSAGE_SIZE + 1, '0');
@@ -109,9 +105,8 @@ static void any_other_message_is_doubtful(void **state)
     assert_int_equal(totals.checked, 0);
 }
 
-static void a_call_without_status_0_is_refused(void **state)
+static void a_call_without_status_0_is_refused(void **)
 {
-    (void)state;
     reply(0, right(0), MESSAGE_SIZE, '2');
     assert_true(receive(RESET, 0, 3, "\0\0\0\7", 4));
     assert_true(receive(HEADERS, END_HEADERS, 5, "\x88", 1));
@@ -121,24 +116,21 @@ static void a_call_without_status_0_is_refused(void **state)
     assert_string_equal(totals.first_error.text, "request 0: refused: gRPC status 2");
 }
 
-static void a_ping_is_answered_without_a_call(void **state)
+static void a_ping_is_answered_without_a_call(void **)
 {
-    (void)state;
     assert_int_equal(rf_bench_grpc_write(grpc, 0, 0, &written, nullptr), 0);
     assert_true(receive(PING, 0, 0, "abcdefgh", 8));
     assert_int_equal(rf_bench_grpc_write(grpc, 0, 0, &written, nullptr), 17);
     assert_memory_equal(written, "\0\0\10\6\1\0\0\0\0abcdefgh", 17);
 }
 
-static void goaway_ends_the_connection(void **state)
+static void goaway_ends_the_connection(void **)
 {
-    (void)state;
     assert_false(receive(GOAWAY, 0, 0, "\x7f\xff\xff\xff\0\0\0\0", 8));
 }
 
-static void a_reply_without_http_status_ends_the_connection(void **state)
+static void a_reply_without_http_status_ends_the_connection(void **)
 {
-    (void)state;
     assert_true(!receive(HEADERS, END_HEADERS, 1, "\0\1a\1b", 5) ||
                 rf_bench_grpc_write(grpc, 0, 0, &written, nullptr) == -EIO);
 }

@@ -67,7 +67,7 @@ static void append_reply(struct fixture *fixture, uint32_t position, uint64_t ve
     size_t room = STREAM_MAX - fixture->size;
     struct rf_wire_owner owner = wire_owner(owner_of(draws[0]));
     char value[600];
-    (void)snprintf(value, sizeof(value), "%s%s", owner_of(draws[0])->id, owner_of(draws[0])->addr);
+    snprintf(value, sizeof(value), "%s%s", owner_of(draws[0])->id, owner_of(draws[0])->addr);
     if (config->protocol == RF_BENCH_REDIS) {
         fixture->size += (size_t)sprintf((char *)at, "$%zu\r\n%s\r\n", strlen(value), value);
     } else if (config->protocol == RF_BENCH_MEMCACHED) {
@@ -139,9 +139,8 @@ static const struct {
 
 constexpr int KINDS = sizeof(kinds) / sizeof(kinds[0]);
 
-static void right_replies_are_all_checked(void **state)
+static void right_replies_are_all_checked(void **)
 {
-    (void)state;
     for (size_t kind = 0; kind < KINDS; kind++) {
         struct fixture *fixture = fixture_new(kinds[kind].protocol, kinds[kind].keys_per_request);
         assert_int_equal(read_stream(fixture, fixture->stream, fixture->size, REPLIES),
@@ -155,9 +154,8 @@ static void right_replies_are_all_checked(void **state)
     }
 }
 
-static void replies_may_be_cut_anywhere(void **state)
+static void replies_may_be_cut_anywhere(void **)
 {
-    (void)state;
     for (size_t kind = 0; kind < KINDS; kind++) {
         struct fixture *fixture = fixture_new(kinds[kind].protocol, kinds[kind].keys_per_request);
         for (size_t cut = 0; cut <= fixture->ends[2]; cut++) {
@@ -183,9 +181,8 @@ static void replies_may_be_cut_anywhere(void **state)
 
 /* Every byte of a reply counts: one that is another is a wrong answer, another version, a refusal
  * or no reply at all, and never a right one. */
-static void no_changed_byte_passes(void **state)
+static void no_changed_byte_passes(void **)
 {
-    (void)state;
     for (size_t kind = 0; kind < KINDS; kind++) {
         struct fixture *fixture = fixture_new(kinds[kind].protocol, kinds[kind].keys_per_request);
         for (size_t i = 0; i < fixture->ends[0]; i++) {
@@ -204,9 +201,8 @@ static void no_changed_byte_passes(void **state)
     }
 }
 
-static void another_owner_is_a_wrong_answer_and_the_next_is_right(void **state)
+static void another_owner_is_a_wrong_answer_and_the_next_is_right(void **)
 {
-    (void)state;
     struct fixture *fixture = fixture_new(RF_BENCH_REGISTRY, 1);
     const struct rf_bench_member *right = owner_of(fixture->workload.draws[0]);
     struct rf_wire_owner wrong = wire_owner(right == &members[0] ? &members[1] : &members[0]);
@@ -221,9 +217,8 @@ static void another_owner_is_a_wrong_answer_and_the_next_is_right(void **state)
     fixture_free(fixture);
 }
 
-static void another_version_is_skipped_and_told(void **state)
+static void another_version_is_skipped_and_told(void **)
 {
-    (void)state;
     for (size_t kind = 0; kind < 2; kind++) {
         struct fixture *fixture = fixture_new(kinds[kind].protocol, kinds[kind].keys_per_request);
         fixture->size = 0;
@@ -237,9 +232,8 @@ static void another_version_is_skipped_and_told(void **state)
 }
 
 /* After a change most keys are where they were, some have moved: neither can be checked. */
-static void moved_keys_of_another_version_are_skipped(void **state)
+static void moved_keys_of_another_version_are_skipped(void **)
 {
-    (void)state;
     struct fixture *fixture = fixture_new(RF_BENCH_REGISTRY, 1);
     const struct rf_wire_owner owner = {.id = RF_SLICE("new"), .addr = RF_SLICE("[::1]:9")};
     fixture->size = 0;
@@ -258,9 +252,8 @@ static void moved_keys_of_another_version_are_skipped(void **state)
     fixture_free(fixture);
 }
 
-static void refusals_are_errors_with_their_text(void **state)
+static void refusals_are_errors_with_their_text(void **)
 {
-    (void)state;
     struct fixture *fixture = fixture_new(RF_BENCH_REGISTRY, 1);
     uint8_t reply[512];
     size_t size = rf_wire_error_encode(reply, sizeof(reply), RF_WIRE_MATCH, RF_WIRE_NOT_FOUND, 0,
@@ -294,9 +287,8 @@ static void refusals_are_errors_with_their_text(void **state)
     }
 }
 
-static void what_is_no_reply_ends_the_connection(void **state)
+static void what_is_no_reply_ends_the_connection(void **)
 {
-    (void)state;
     static const uint8_t huge[] = {0xff, 0xff, 0xff, 0xff, 1, 0, 0, 0, 0, 0, 0, 0};
     static const char *const not_redis[] = {"+OK\r\n", "HTTP/1.1 400\r\n", "*1\r\n"};
     static const char *const not_memcached[] = {"VALUE a 0 1\r\n", "$3\r\nabc\r\n", "\r\n"};
@@ -317,9 +309,8 @@ static void what_is_no_reply_ends_the_connection(void **state)
     }
 }
 
-static void a_line_without_end_ends_the_connection(void **state)
+static void a_line_without_end_ends_the_connection(void **)
 {
-    (void)state;
     struct fixture *fixture = fixture_new(RF_BENCH_REDIS, 1);
     uint8_t line[4096];
     memset(line, 'x', sizeof(line));
@@ -328,9 +319,8 @@ static void a_line_without_end_ends_the_connection(void **state)
     fixture_free(fixture);
 }
 
-static void a_reply_that_nobody_asked_for_ends_the_connection(void **state)
+static void a_reply_that_nobody_asked_for_ends_the_connection(void **)
 {
-    (void)state;
     for (size_t kind = 0; kind < KINDS; kind++) {
         struct fixture *fixture = fixture_new(kinds[kind].protocol, kinds[kind].keys_per_request);
         assert_int_equal(read_stream(fixture, fixture->stream, fixture->ends[1], 1), RF_EMALFORMED);
@@ -338,9 +328,8 @@ static void a_reply_that_nobody_asked_for_ends_the_connection(void **state)
     }
 }
 
-static void unchecked_replies_are_counted_and_their_ids_compared(void **state)
+static void unchecked_replies_are_counted_and_their_ids_compared(void **)
 {
-    (void)state;
     struct fixture *fixture = fixture_new(RF_BENCH_REGISTRY, 1);
     rf_bench_oracle_free(fixture->oracle);
     fixture->oracle = nullptr;
@@ -352,9 +341,8 @@ static void unchecked_replies_are_counted_and_their_ids_compared(void **state)
     fixture_free(fixture);
 }
 
-static void positions_begin_again_at_the_end(void **state)
+static void positions_begin_again_at_the_end(void **)
 {
-    (void)state;
     struct fixture *fixture = fixture_new(RF_BENCH_REGISTRY, 1);
     uint32_t last = fixture->workload.requests_count - 1;
     fixture->size = 0;
@@ -367,9 +355,8 @@ static void positions_begin_again_at_the_end(void **state)
     fixture_free(fixture);
 }
 
-static void the_ceiling_gives_everybody_the_same_bytes(void **state)
+static void the_ceiling_gives_everybody_the_same_bytes(void **)
 {
-    (void)state;
     for (uint32_t keys = 1; keys <= 64; keys += 63) {
         struct fixture *fixture = fixture_new(RF_BENCH_CEILING, keys);
         uint8_t *reply = fixture->stream;
@@ -392,9 +379,8 @@ static void the_ceiling_gives_everybody_the_same_bytes(void **state)
     }
 }
 
-static void http_replies_are_checked_when_they_are_whole(void **state)
+static void http_replies_are_checked_when_they_are_whole(void **)
 {
-    (void)state;
     struct fixture *fixture = fixture_new(RF_BENCH_REGISTRY_HTTP, 1);
     for (size_t cut = 0; cut < fixture->ends[0]; cut++) {
         assert_int_equal(read_stream(fixture, fixture->stream, cut, REPLIES), 0);
@@ -409,9 +395,8 @@ static void http_replies_are_checked_when_they_are_whole(void **state)
     fixture_free(fixture);
 }
 
-static void http_without_a_request_a_length_or_an_end_ends_the_connection(void **state)
+static void http_without_a_request_a_length_or_an_end_ends_the_connection(void **)
 {
-    (void)state;
     static const uint8_t no_length[] = "HTTP/1.1 200 OK\r\n\r\n";
     static const uint8_t no_end[2000];
     struct fixture *fixture = fixture_new(RF_BENCH_REGISTRY_HTTP, 1);
@@ -421,9 +406,8 @@ static void http_without_a_request_a_length_or_an_end_ends_the_connection(void *
     fixture_free(fixture);
 }
 
-static void a_spread_key_may_go_to_any_member_of_its_zone_but_has_one_owner(void **state)
+static void a_spread_key_may_go_to_any_member_of_its_zone_but_has_one_owner(void **)
 {
-    (void)state;
     static const struct rf_bench_member zoned[] = {
         {.id = "a", .addr = "a:1", .replicas = 50, .zone = "eu"},
         {.id = "b", .addr = "b:1", .replicas = 50, .zone = "eu"},

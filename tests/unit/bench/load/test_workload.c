@@ -23,9 +23,8 @@ static const struct rf_bench_workload_config usual = {
     .seed = 7,
 };
 
-static void uniform_draws_are_whole_orders_of_all_keys(void **state)
+static void uniform_draws_are_whole_orders_of_all_keys(void **)
 {
-    (void)state;
     constexpr int KEYS = 100;
     uint32_t draws[KEYS * 3 + 40];
     size_t count = sizeof(draws) / sizeof(draws[0]);
@@ -41,9 +40,8 @@ static void uniform_draws_are_whole_orders_of_all_keys(void **state)
     assert_memory_not_equal(draws, draws + KEYS, KEYS * sizeof(draws[0]));
 }
 
-static void one_key_is_drawn_again_and_again(void **state)
+static void one_key_is_drawn_again_and_again(void **)
 {
-    (void)state;
     uint32_t draws[5] = {9, 9, 9, 9, 9};
     rf_bench_draw_uniform(draws, 5, 1, 1);
     for (size_t i = 0; i < 5; i++) {
@@ -54,9 +52,8 @@ static void one_key_is_drawn_again_and_again(void **state)
 }
 
 /* Each share against the exact law, within 5 standard deviations of what chance makes of it. */
-static void zipf_draws_follow_the_law(void **state)
+static void zipf_draws_follow_the_law(void **)
 {
-    (void)state;
     constexpr int KEYS = 50;
     static uint32_t draws[DRAWS];
     const double exponents[] = {0.5, 0.99, 2.0};
@@ -79,9 +76,8 @@ static void zipf_draws_follow_the_law(void **state)
     }
 }
 
-static void equal_seeds_give_equal_workloads(void **state)
+static void equal_seeds_give_equal_workloads(void **)
 {
-    (void)state;
     struct rf_bench_workload a;
     struct rf_bench_workload b;
     struct rf_bench_workload c;
@@ -98,9 +94,8 @@ static void equal_seeds_give_equal_workloads(void **state)
     rf_bench_workload_fini(&c);
 }
 
-static void requests_are_frames_of_one_size_with_their_position_as_id(void **state)
+static void requests_are_frames_of_one_size_with_their_position_as_id(void **)
 {
-    (void)state;
     struct rf_bench_workload workload;
     assert_int_equal(rf_bench_workload_init(&workload, &usual, nullptr), 0);
     assert_int_equal(workload.request_size, 32); /* group of 3 bytes, key of 16 */
@@ -123,9 +118,8 @@ static void requests_are_frames_of_one_size_with_their_position_as_id(void **sta
     rf_bench_workload_fini(&workload);
 }
 
-static void requests_of_many_keys_have_the_next_draws(void **state)
+static void requests_of_many_keys_have_the_next_draws(void **)
 {
-    (void)state;
     struct rf_bench_workload_config config = usual;
     struct rf_bench_workload workload;
     config.keys_per_request = 7;
@@ -148,9 +142,8 @@ static void requests_of_many_keys_have_the_next_draws(void **state)
     rf_bench_workload_fini(&workload);
 }
 
-static void requests_to_peers_are_their_own_protocol(void **state)
+static void requests_to_peers_are_their_own_protocol(void **)
 {
-    (void)state;
     struct rf_bench_workload_config config = usual;
     struct rf_bench_workload workload;
     char key[RF_BENCH_KEY_SIZE];
@@ -170,9 +163,8 @@ static void requests_to_peers_are_their_own_protocol(void **state)
     rf_bench_workload_fini(&workload);
 }
 
-static void what_cannot_be_asked_is_refused(void **state)
+static void what_cannot_be_asked_is_refused(void **)
 {
-    (void)state;
     struct rf_bench_workload workload;
     struct rf_error err = {};
     struct rf_bench_workload_config config = usual;
@@ -192,9 +184,8 @@ static void what_cannot_be_asked_is_refused(void **state)
 
 /* ---- open loop ---- */
 
-static void requests_of_all_threads_are_due_evenly(void **state)
+static void requests_of_all_threads_are_due_evenly(void **)
 {
-    (void)state;
     const struct rf_bench_schedule one = {1000, 200 * 1000, 0, 1};
     const struct rf_bench_schedule threads[] = {
         {1000, 200 * 1000, 0, 3}, {1000, 200 * 1000, 1, 3}, {1000, 200 * 1000, 2, 3}};
@@ -205,9 +196,8 @@ static void requests_of_all_threads_are_due_evenly(void **state)
 }
 
 /* A rate that does not divide a second neither drifts nor overflows. */
-static void the_schedule_does_not_drift(void **state)
+static void the_schedule_does_not_drift(void **)
 {
-    (void)state;
     const uint64_t rates[] = {1, 3, 7, 999983, RF_BENCH_RATE_MAX};
     for (size_t i = 0; i < sizeof(rates) / sizeof(rates[0]); i++) {
         const struct rf_bench_schedule schedule = {5, rates[i], 0, 1};

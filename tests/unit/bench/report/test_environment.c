@@ -10,9 +10,8 @@
 
 #include <cmocka.h>
 
-static void this_host_is_read(void **state)
+static void this_host_is_read(void **)
 {
-    (void)state;
     json_t *object = rf_bench_environment_json();
     assert_true(json_string_length(json_object_get(object, "cpu")) > 0);
     assert_true(json_integer_value(json_object_get(object, "cpus_online")) >= 1);
@@ -21,18 +20,16 @@ static void this_host_is_read(void **state)
     json_decref(object);
 }
 
-static void only_an_unoptimized_build_gets_a_warning(void **state)
+static void only_an_unoptimized_build_gets_a_warning(void **)
 {
-    (void)state;
     json_t *object = rf_bench_environment_json();
     assert_int_equal(json_array_size(json_object_get(object, "warnings")),
                      json_is_false(json_object_get(object, "is_optimized")));
     json_decref(object);
 }
 
-static void plain_text_is_cut_and_cleaned(void **state)
+static void plain_text_is_cut_and_cleaned(void **)
 {
-    (void)state;
     char text[8];
     assert_string_equal(rf_bench_plain_text("a\tb\xc3\xa9\x7f", text, sizeof(text)), "a?b???");
     assert_string_equal(rf_bench_plain_text("0123456789", text, sizeof(text)), "0123456");

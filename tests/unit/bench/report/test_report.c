@@ -32,9 +32,8 @@ static void expect_between(const json_t *object, const char *name, double min, d
     assert_true(json_number_value(value) >= min && json_number_value(value) <= max);
 }
 
-static void json_has_the_fields_that_were_promised(void **state)
+static void json_has_the_fields_that_were_promised(void **)
 {
-    (void)state;
     struct bench_result result = result_with(1000);
     result.tls[0] = 'x';
     result.connections = 8;
@@ -60,9 +59,8 @@ static void json_has_the_fields_that_were_promised(void **state)
     json_decref(object);
 }
 
-static void what_is_unknown_is_null(void **state)
+static void what_is_unknown_is_null(void **)
 {
-    (void)state;
     static const char *const names[] = {"engine",      "rate",     "requests_per_second",
                                         "server_cpus", "idle_kib", "tls"};
     struct bench_result result = result_with(0);
@@ -74,9 +72,8 @@ static void what_is_unknown_is_null(void **state)
     json_decref(object);
 }
 
-static void the_quantiles_end_where_the_samples_do(void **state)
+static void the_quantiles_end_where_the_samples_do(void **)
 {
-    (void)state;
     static const size_t cases[][2] = {{0, 0}, {999, 36}, {1000, 37}, {200000, 61}};
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         const struct bench_result result = result_with(cases[i][0]);
@@ -86,9 +83,8 @@ static void the_quantiles_end_where_the_samples_do(void **state)
     }
 }
 
-static void a_rate_is_sustained_unless_its_replies_fall_behind(void **state)
+static void a_rate_is_sustained_unless_its_replies_fall_behind(void **)
 {
-    (void)state;
     static const struct {
         double rate, achieved;
         uint64_t duration_ms, round_trip_ms;
@@ -118,9 +114,8 @@ static void a_rate_is_sustained_unless_its_replies_fall_behind(void **state)
     }
 }
 
-static void each_second_has_the_samples_of_all_threads(void **state)
+static void each_second_has_the_samples_of_all_threads(void **)
 {
-    (void)state;
     struct rf_bench_series series;
     rf_bench_series_init(&series, 60 * RF_S);
     rf_bench_series_add(&series, 0, 100, result_with(100).latencies);

@@ -59,18 +59,16 @@ static void begin_silence(void)
     }
 }
 
-static int begin(void **state)
+static int begin(void **)
 {
-    (void)state;
     epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     good = listen_on_loopback(&good_port);
     begin_silence();
     return 0;
 }
 
-static int end(void **state)
+static int end(void **)
 {
-    (void)state;
     while (queued_count > 0) {
         (void)close(queued[--queued_count]);
     }
@@ -124,9 +122,8 @@ static void make_addresses(struct rf_address addresses[ADDRESSES_COUNT])
     addresses[ADDRESSES_COUNT - 1] = loopback(good_port);
 }
 
-static void dial_passes_silent_addresses_and_begins_with_the_good_one_next_time(void **state)
+static void dial_passes_silent_addresses_and_begins_with_the_good_one_next_time(void **)
 {
-    (void)state;
     struct rf_address addresses[ADDRESSES_COUNT];
     struct rf_dial dial;
     uint64_t first_ms;
@@ -142,9 +139,8 @@ static void dial_passes_silent_addresses_and_begins_with_the_good_one_next_time(
     assert_int_equal(dial.attempts_count, 1);
 }
 
-static void dial_goes_on_at_once_after_a_refusal(void **state)
+static void dial_goes_on_at_once_after_a_refusal(void **)
 {
-    (void)state;
     struct rf_address addresses[ADDRESSES_COUNT];
     struct rf_dial dial;
     uint64_t time_ms;
@@ -164,9 +160,8 @@ static void dial_goes_on_at_once_after_a_refusal(void **state)
 }
 
 /* Each call is too short for all addresses, or even for a second one. */
-static void dial_reaches_every_address_though_each_time_is_short(void **state)
+static void dial_reaches_every_address_though_each_time_is_short(void **)
 {
-    (void)state;
     static const uint64_t limits_ms[] = {RF_DIAL_DELAY_MS / 2, RF_DIAL_DELAY_MS * 3 / 2};
     for (size_t i = 0; i < sizeof(limits_ms) / sizeof(limits_ms[0]); i++) {
         struct rf_address addresses[ADDRESSES_COUNT];

@@ -34,9 +34,8 @@ static void connect_link(const struct rf_host_port *host_port)
     assert_int_equal(code, 1);
 }
 
-static void link_of_a_child_sends_though_that_of_its_parent_was_full(void **state)
+static void link_of_a_child_sends_though_that_of_its_parent_was_full(void **)
 {
-    (void)state;
     static const uint8_t data[64 * 1024];
     struct rf_session session;
     rf_session_init(&session, 1);

@@ -20,16 +20,14 @@ static uint64_t in_ms(uint64_t ms)
     return rf_clock_ns() + ms * RF_MS;
 }
 
-static int open_lock(void **state)
+static int open_lock(void **)
 {
-    (void)state;
     has_changed = false;
     return rf_lock_new(&lock, &err);
 }
 
-static int free_lock(void **state)
+static int free_lock(void **)
 {
-    (void)state;
     rf_lock_free(lock);
     return 0;
 }
@@ -43,9 +41,8 @@ static void *change(void *context)
     return context;
 }
 
-static void a_thread_waits_for_the_lock_no_longer_than_it_wants(void **state)
+static void a_thread_waits_for_the_lock_no_longer_than_it_wants(void **)
 {
-    (void)state;
     assert_int_equal(rf_lock_acquire(lock, in_ms(1000), &err), 0);
     assert_int_equal(rf_lock_acquire(lock, in_ms(1), &err), -ETIMEDOUT);
     assert_string_equal(err.text, "timed out waiting for other threads to release the client");
@@ -57,9 +54,8 @@ static void a_thread_waits_for_the_lock_no_longer_than_it_wants(void **state)
     rf_lock_release(lock);
 }
 
-static void a_change_wakes_who_waits_for_it_and_lets_others_in_meanwhile(void **state)
+static void a_change_wakes_who_waits_for_it_and_lets_others_in_meanwhile(void **)
 {
-    (void)state;
     pthread_t thread;
     assert_int_equal(rf_lock_acquire(lock, in_ms(1000), &err), 0);
     assert_int_equal(pthread_create(&thread, nullptr, change, nullptr), 0);
@@ -82,9 +78,8 @@ static void *wait_for_change(void *context)
     return nullptr;
 }
 
-static void a_closed_lock_ends_all_waiting_and_lets_nobody_in(void **state)
+static void a_closed_lock_ends_all_waiting_and_lets_nobody_in(void **)
 {
-    (void)state;
     pthread_t thread;
     int code = 0;
     assert_int_equal(pthread_create(&thread, nullptr, wait_for_change, &code), 0);

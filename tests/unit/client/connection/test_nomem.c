@@ -97,9 +97,8 @@ static bool run_scenario(size_t failing)
     return is_reached;
 }
 
-static void client_survives_the_failure_of_any_allocation(void **state)
+static void client_survives_the_failure_of_any_allocation(void **)
 {
-    (void)state;
     struct rf_error err;
     size_t failing = 1;
     failing_alloc_in = 0;
@@ -134,9 +133,8 @@ static bool discover_both(size_t failing)
     return is_reached;
 }
 
-static void registries_are_discovered_when_there_is_memory_again(void **state)
+static void registries_are_discovered_when_there_is_memory_again(void **)
 {
-    (void)state;
     struct rf_error err;
     size_t failing = 1;
     failing_alloc_in = 0;

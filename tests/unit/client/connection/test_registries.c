@@ -32,9 +32,8 @@ static void fail_next(uint64_t now_ns)
     rf_registries_failed(&registries, rf_registries_next(&registries), 0, now_ns);
 }
 
-static void registries_in_order_are_tried_so_and_each_once(void **state)
+static void registries_in_order_are_tried_so_and_each_once(void **)
 {
-    (void)state;
     init("a:1, b , [::1]:3", true, 1);
     assert_int_equal(registries.entries[1].host_port.port, 9800);
     for (uint64_t now_ns = 1; now_ns < 10; now_ns += 3) {
@@ -47,9 +46,8 @@ static void registries_in_order_are_tried_so_and_each_once(void **state)
     }
 }
 
-static void lists_agree_with_the_vectors(void **state)
+static void lists_agree_with_the_vectors(void **)
 {
-    (void)state;
     json_t *vectors = json_load_file(RF_TESTS_DIR "/vectors/registries/lists.json", 0, nullptr);
     assert_true(json_array_size(vectors) > 0);
     for (size_t i = 0; i < json_array_size(vectors); i++) {
@@ -101,9 +99,8 @@ static const struct rf_name *resolve(bool in_order, uint64_t seed, const uint8_t
     return name;
 }
 
-static void only_the_first_family_of_a_name_is_shuffled_and_only_without_in_order(void **state)
+static void only_the_first_family_of_a_name_is_shuffled_and_only_without_in_order(void **)
 {
-    (void)state;
     constexpr int CLIENTS_COUNT = 3000;
     constexpr int COUNT = 5;
     static const uint8_t answers[][COUNT] = {{4, 4, 16, 4, 16}, {16, 16, 4, 16, 4}};
@@ -132,9 +129,8 @@ static void only_the_first_family_of_a_name_is_shuffled_and_only_without_in_orde
     }
 }
 
-static void registries_by_chance_are_first_equally_often(void **state)
+static void registries_by_chance_are_first_equally_often(void **)
 {
-    (void)state;
     constexpr int CLIENTS_COUNT = 3000;
     unsigned first[3] = {};
     for (uint64_t seed = 0; seed < CLIENTS_COUNT; seed++) {
@@ -153,9 +149,8 @@ static void registries_by_chance_are_first_equally_often(void **state)
     }
 }
 
-static void registry_rests_longer_each_time_and_never_too_long(void **state)
+static void registry_rests_longer_each_time_and_never_too_long(void **)
 {
-    (void)state;
     uint64_t now_ns = 5000 * ns_per_ms;
     init("a:1", true, 3);
     struct rf_registry *registry = rf_registries_next(&registries);
@@ -178,9 +173,8 @@ static void discover(size_t current, const char *list)
     rf_registries_discover(&registries, &registries.entries[current], rf_slice_text(list), true);
 }
 
-static void registries_that_are_discovered_come_and_go_and_given_ones_stay(void **state)
+static void registries_that_are_discovered_come_and_go_and_given_ones_stay(void **)
 {
-    (void)state;
     init("a:1,b:1", true, 1);
     discover(1, "b:1\nc:1\nno port:\n\n:1\n0.0.0.0:1\nd:1\ntruncated:1");
     assert_int_equal(registries.count, 4);
@@ -206,9 +200,8 @@ static void registries_that_are_discovered_come_and_go_and_given_ones_stay(void 
     assert_int_equal(registries.count, RF_REGISTRIES_MAX);
 }
 
-static void registries_discovered_with_another_spelling_are_the_given_ones(void **state)
+static void registries_discovered_with_another_spelling_are_the_given_ones(void **)
 {
-    (void)state;
     init("a,[::1],b:1", true, 1);
     registries.entries[2].first = (struct rf_address){.ip = {10, 0, 0, 2}, .ip_size = 4, .port = 1};
     discover(0, "a:9800\n[::1]:9800\nb\n10.0.0.2:1\n");
@@ -217,9 +210,8 @@ static void registries_discovered_with_another_spelling_are_the_given_ones(void 
     assert_string_equal(registries.entries[3].text, "b");
 }
 
-static void registry_that_knows_less_is_left_while_another_may_know_more(void **state)
+static void registry_that_knows_less_is_left_while_another_may_know_more(void **)
 {
-    (void)state;
     uint64_t now_ns = 1000 * ns_per_ms;
     init("a:1,b:1,c:1", true, 1);
     struct rf_registry *entries = registries.entries;
@@ -233,9 +225,8 @@ static void registry_that_knows_less_is_left_while_another_may_know_more(void **
     assert_false(rf_registries_mark_incomplete(&registries, &registries.entries[0], now_ns));
 }
 
-static void isolated_registry_is_left_once_in_a_while(void **state)
+static void isolated_registry_is_left_once_in_a_while(void **)
 {
-    (void)state;
     uint64_t now_ns = 1000 * ns_per_ms;
     init("a:1", true, 1);
     struct rf_registry *registry = &registries.entries[0];
@@ -247,9 +238,8 @@ static void isolated_registry_is_left_once_in_a_while(void **state)
         rf_registries_mark_state(&registries, registry, RF_CLUSTER_STALE, now_ns + ns_per_ms));
 }
 
-static void registries_that_are_discovered_come_last_until_they_have_answered(void **state)
+static void registries_that_are_discovered_come_last_until_they_have_answered(void **)
 {
-    (void)state;
     constexpr int SEEDS_COUNT = 100;
     for (uint64_t seed = 0; seed < SEEDS_COUNT; seed++) {
         uint64_t now_ns = 1000;

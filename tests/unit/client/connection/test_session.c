@@ -25,18 +25,16 @@ static char tokens[64]; /* their addresses */
 static uint8_t stream[STREAM_SIZE];
 static size_t stream_size;
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     now_ns = 1000000;
     stream_size = 0;
     rf_session_init(&session, HEARTBEAT_NS);
     return rf_session_begin(&session, now_ns, &err);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     rf_session_fini(&session);
     return 0;
 }
@@ -175,9 +173,8 @@ static void nothing_is_sent(void)
 
 /* ---- tests ---- */
 
-static void session_numbers_requests_after_the_preface(void **state)
+static void session_numbers_requests_after_the_preface(void **)
 {
-    (void)state;
     for (int i = 0; i < 40; i++) {
         ask(i % 2 == 0 ? RF_WIRE_MATCH : RF_WIRE_PING, &tokens[i]);
     }
@@ -190,7 +187,7 @@ static void session_numbers_requests_after_the_preface(void **state)
     nothing_is_sent();
 }
 
-static void session_replies_come_in_order_however_they_are_cut(void **state)
+static void session_replies_come_in_order_however_they_are_cut(void **)
 {
     for (size_t step = 1; step < 120; step += 7) {
         assert_int_equal(rf_session_begin(&session, now_ns, &err), 0);
@@ -216,12 +213,10 @@ static void session_replies_come_in_order_however_they_are_cut(void **state)
         assert_false(rf_session_is_within_reply(&session));
         stream_size = 0;
     }
-    (void)state;
 }
 
-static void session_returns_every_reply_to_the_last_lease_request(void **state)
+static void session_returns_every_reply_to_the_last_lease_request(void **)
 {
-    (void)state;
     struct rf_lease_request request = {};
     request.op = RF_LEASE_DELETE;
     request.lease.member.group = "web";
@@ -245,9 +240,8 @@ static void session_returns_every_reply_to_the_last_lease_request(void **state)
     assert_int_equal(next(&event), 0);
 }
 
-static void session_drops_replies_to_canceled_requests(void **state)
+static void session_drops_replies_to_canceled_requests(void **)
 {
-    (void)state;
     for (uint32_t i = 0; i < 3; i++) {
         ask(RF_WIRE_MATCH, &tokens[i]);
         put_match(i);
@@ -264,9 +258,8 @@ static void session_drops_replies_to_canceled_requests(void **state)
     comes(RF_SESSION_REPLY, &tokens[0]);
 }
 
-static void session_allocates_for_large_replies_only_when_they_come(void **state)
+static void session_allocates_for_large_replies_only_when_they_come(void **)
 {
-    (void)state;
     static uint8_t payload[40 * 1024];
     ask(RF_WIRE_PING, &tokens[0]);
     put_frame(RF_WIRE_PING, 0, payload, sizeof(payload));
@@ -287,9 +280,8 @@ static void begin_again(void)
     assert_int_equal(rf_session_begin(&session, now_ns, &err), 0);
 }
 
-static void session_refuses_what_is_no_reply(void **state)
+static void session_refuses_what_is_no_reply(void **)
 {
-    (void)state;
     ask(RF_WIRE_MATCH, &tokens[0]);
     put_match(1);
     receive_all();
@@ -357,9 +349,8 @@ static void session_refuses_what_is_no_reply(void **state)
     fails(RF_EMALFORMED, "reply of operation 8 to a request of operation 1");
 }
 
-static void session_ends_at_an_error_about_the_connection(void **state)
+static void session_ends_at_an_error_about_the_connection(void **)
 {
-    (void)state;
     ask(RF_WIRE_MATCH, &tokens[0]);
     put_error(RF_WIRE_NONE, RF_WIRE_UNSUPPORTED, 0, "protocol version 1: expected 2");
     receive_all();
@@ -374,9 +365,8 @@ static void session_ends_at_an_error_about_the_connection(void **state)
     fails(RF_EMALFORMED, "reply of operation 0 without a request");
 }
 
-static void session_numbers_its_watches(void **state)
+static void session_numbers_its_watches(void **)
 {
-    (void)state;
     assert_int_equal(watch(&tokens[0]), 0);
     assert_int_equal(watch(&tokens[1]), 0);
     sent_preface();
@@ -394,9 +384,8 @@ static void session_numbers_its_watches(void **state)
     nothing_comes();
 }
 
-static void session_ends_at_an_error_in_place_of_a_heartbeat(void **state)
+static void session_ends_at_an_error_in_place_of_a_heartbeat(void **)
 {
-    (void)state;
     assert_int_equal(watch(&tokens[0]), 0);
     put_update(0);
     receive_all();
@@ -408,9 +397,8 @@ static void session_ends_at_an_error_in_place_of_a_heartbeat(void **state)
     fails(-EREMOTEIO, "no memory");
 }
 
-static void session_delivers_watch_updates_between_replies_until_they_end(void **state)
+static void session_delivers_watch_updates_between_replies_until_they_end(void **)
 {
-    (void)state;
     assert_int_equal(watch(&tokens[0]), 0);
     assert_int_equal(watch(&tokens[1]), 0);
     put_update(0);
@@ -434,9 +422,8 @@ static void session_delivers_watch_updates_between_replies_until_they_end(void *
     fails(RF_EMALFORMED, "update of watch 2, but there are only 2");
 }
 
-static void session_has_so_many_watches_and_no_more(void **state)
+static void session_has_so_many_watches_and_no_more(void **)
 {
-    (void)state;
     for (int i = 0; i < RF_SESSION_WATCHES_MAX; i++) {
         assert_int_equal(watch(&tokens[0]), 0);
         rf_session_unwatch(&session, &tokens[0]);
@@ -446,9 +433,8 @@ static void session_has_so_many_watches_and_no_more(void **state)
     assert_int_equal(watch(&tokens[0]), 0);
 }
 
-static void session_heartbeats_only_while_it_watches(void **state)
+static void session_heartbeats_only_while_it_watches(void **)
 {
-    (void)state;
     assert_true(rf_session_deadline_ns(&session) == UINT64_MAX);
     assert_int_equal(watch(&tokens[0]), 0);
     put_update(0);
@@ -471,9 +457,8 @@ static void session_heartbeats_only_while_it_watches(void **state)
     assert_true(rf_session_deadline_ns(&session) == UINT64_MAX);
 }
 
-static void session_gives_up_a_registry_that_is_silent(void **state)
+static void session_gives_up_a_registry_that_is_silent(void **)
 {
-    (void)state;
     assert_int_equal(watch(&tokens[0]), 0); /* its reply is the first heartbeat */
     now_ns += HEARTBEAT_NS - 1;
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
@@ -497,9 +482,8 @@ static void session_gives_up_a_registry_that_is_silent(void **state)
     assert_string_equal(err.text, "no answer to a heartbeat in time");
 }
 
-static void session_begins_anew_with_nothing_of_the_last_connection(void **state)
+static void session_begins_anew_with_nothing_of_the_last_connection(void **)
 {
-    (void)state;
     assert_int_equal(watch(&tokens[0]), 0);
     ask(RF_WIRE_MATCH, &tokens[1]);
     put_update(0);
@@ -520,9 +504,8 @@ static void session_begins_anew_with_nothing_of_the_last_connection(void **state
 }
 
 /* Any number of requests, whose output is sent in any pieces. */
-static void session_output_is_the_same_however_it_is_sent(void **state)
+static void session_output_is_the_same_however_it_is_sent(void **)
 {
-    (void)state;
     struct rf_random random = {7};
     uint32_t asked = 0;
     uint32_t seen = 0;

@@ -49,9 +49,8 @@ static void check_batches(struct store store, uint64_t entry_cost)
     rf_machine_fini(&machine);
 }
 
-static void batches_begin_with_awaited_keys_and_do_not_grow_with_the_state(void **state)
+static void batches_begin_with_awaited_keys_and_do_not_grow_with_the_state(void **)
 {
-    (void)state;
     const struct rf_entries_size sizes[] = {
         {0, 0}, {100, 10000}, {2000000, 200000000}, {10000, 1000000000}};
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {

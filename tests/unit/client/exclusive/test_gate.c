@@ -12,18 +12,16 @@ static struct rf_gate gate;
 static struct rf_heap heap;
 static sem_t released;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     memset(&gate, 0, sizeof(gate));
     rf_gate_init(&gate, &released, false);
     (void)rf_gate_keep_open_until(&gate, UINT64_MAX);
     return sem_init(&released, 0, 0);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rf_gate_fini(&gate);
     rf_heap_sweep(&heap);
     return sem_destroy(&released);
@@ -57,9 +55,8 @@ static int request(int key)
     return code;
 }
 
-static void a_request_is_admitted_delayed_or_refused(void **state)
+static void a_request_is_admitted_delayed_or_refused(void **)
 {
-    (void)state;
     assert_int_equal(request(0), -ETIMEDOUT);
     assert_true(rf_gate_allow_refusals(&gate));
     admit(first_keys(1));
@@ -70,9 +67,8 @@ static void a_request_is_admitted_delayed_or_refused(void **state)
     assert_true(rf_set_equal(rf_gate_awaited(&gate, &heap), first_keys(2)));
 }
 
-static void a_key_is_busy_until_its_release(void **state)
+static void a_key_is_busy_until_its_release(void **)
 {
-    (void)state;
     constexpr int COUNT = 100;
     constexpr int SERVED = 40;
     struct regfast_permit *permits[COUNT];
@@ -98,9 +94,8 @@ static const struct rf_set *use_twice(int count)
     return rf_gate_take_used(&gate, &heap);
 }
 
-static void the_uses_of_tracked_keys_are_exact_up_to_a_limit(void **state)
+static void the_uses_of_tracked_keys_are_exact_up_to_a_limit(void **)
 {
-    (void)state;
     const struct rf_set *all = rf_set_all(&heap);
     admit(all);
     rf_gate_track(&gate, all);
@@ -110,9 +105,8 @@ static void the_uses_of_tracked_keys_are_exact_up_to_a_limit(void **state)
     assert_true(rf_set_equal(use_twice(10), first_keys(3)));
 }
 
-static void requests_wait_for_an_overdue_step(void **state)
+static void requests_wait_for_an_overdue_step(void **)
 {
-    (void)state;
     const int key = 0;
     admit(first_keys(1));
     assert_true(rf_gate_allow_refusals(&gate));
@@ -123,9 +117,8 @@ static void requests_wait_for_an_overdue_step(void **state)
     assert_int_equal(request(key), 0);
 }
 
-static void only_reported_writes_are_uses_with_that_option(void **state)
+static void only_reported_writes_are_uses_with_that_option(void **)
 {
-    (void)state;
     gate.reports_writes = true;
     admit(first_keys(3));
     rf_gate_track(&gate, first_keys(3));

@@ -183,9 +183,8 @@ static void assert_encoding(const struct rf_handover_envelope *envelope, const j
     free(output.bytes);
 }
 
-static void the_vectors_are_parsed_in_any_pieces_and_encoded(void **state)
+static void the_vectors_are_parsed_in_any_pieces_and_encoded(void **)
 {
-    (void)state;
     assert_int_equal(json_array_size(vectors), VECTORS_COUNT);
     for (size_t i = 0; i < VECTORS_COUNT; i++) {
         const json_t *vector = json_array_get(vectors, i);
@@ -215,17 +214,15 @@ static int parse_one_entry(size_t key_size, uint32_t entries_count)
     return last;
 }
 
-static void a_wrong_count_or_a_long_key_is_malformed(void **state)
+static void a_wrong_count_or_a_long_key_is_malformed(void **)
 {
-    (void)state;
     assert_int_equal(parse_one_entry(REGFAST_KEY_SIZE_MAX, 1), RF_PARSED_END);
     assert_int_equal(parse_one_entry(REGFAST_KEY_SIZE_MAX, 2), RF_EMALFORMED);
     assert_int_equal(parse_one_entry(REGFAST_KEY_SIZE_MAX + 1, 1), RF_EMALFORMED);
 }
 
-static void frames_cover_each_byte_of_the_message(void **state)
+static void frames_cover_each_byte_of_the_message(void **)
 {
-    (void)state;
     const json_t *vector = json_array_get(vectors, TRANSFER_VECTOR);
     const char *secret = text_of(vector, "secret");
     const struct rf_slice message = bytes_of(text_of(vector, "message"));
@@ -241,9 +238,8 @@ static void frames_cover_each_byte_of_the_message(void **state)
     OPENSSL_free(bytes);
 }
 
-static void a_large_value_spans_frames_and_follows_the_proof(void **state)
+static void a_large_value_spans_frames_and_follows_the_proof(void **)
 {
-    (void)state;
     static uint8_t value[3 * RF_FRAME_DATA_SIZE_MAX];
     for (size_t i = 0; i < sizeof(value); i++) {
         value[i] = (uint8_t)(i % 251);

@@ -61,9 +61,8 @@ static void check_pair(unsigned a, unsigned b)
     assert_set(rf_labels_keys(rf_labels_within(authoritative, set_of(b))), a & b);
 }
 
-static void operations_agree_with_masks(void **state)
+static void operations_agree_with_masks(void **)
 {
-    (void)state;
     for (unsigned a = 0; a < 1 << PIECES; a++) {
         for (unsigned b = 0; b < 1 << PIECES; b++) {
             check_pair(a, b);
@@ -72,18 +71,16 @@ static void operations_agree_with_masks(void **state)
     }
 }
 
-static void a_prefix_has_its_share_and_at_least_one_position(void **state)
+static void a_prefix_has_its_share_and_at_least_one_position(void **)
 {
-    (void)state;
     assert_true(rf_set_share(rf_set_prefix(rf_set_all(&heap), 0.25)) == 0.25);
     assert_set(rf_set_prefix(set_of(6), 0), 2);
     assert_set(rf_set_prefix(set_of(37), 0.5), 37);
     rf_heap_sweep(&heap);
 }
 
-static void a_merger_unites_any_number_of_sets(void **state)
+static void a_merger_unites_any_number_of_sets(void **)
 {
-    (void)state;
     for (unsigned mask = 0; mask < 1 << PIECES; mask++) {
         struct rf_set_merger merger = {};
         for (unsigned piece = 0; piece < PIECES; piece++) {

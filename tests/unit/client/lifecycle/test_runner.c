@@ -25,13 +25,8 @@ static void report(void *context, struct rf_lifecycle *life)
     }
 }
 
-static int publish(void *context, const struct rf_lifecycle *life, unsigned parts,
-                   struct rf_error *err)
+static int publish(void *, const struct rf_lifecycle *, unsigned, struct rf_error *)
 {
-    (void)context;
-    (void)life;
-    (void)parts;
-    (void)err;
     return 0;
 }
 
@@ -52,9 +47,8 @@ static int leave(uint64_t end_ns)
     return outcome;
 }
 
-static void leaving_goes_on_while_keys_are_taken(void **state)
+static void leaving_goes_on_while_keys_are_taken(void **)
 {
-    (void)state;
     assert_int_equal(leave(rf_clock_ns() + 10 * LIMIT_MS * RF_MS), RF_LEFT_CLEAN);
 }
 

@@ -146,11 +146,11 @@ static void set_transfers(char **words)
     life.transfers.is_on_trial = has(words, "trial");
     life.transfers.is_trying = has(words, "trying");
     const char *problem = value(words, "problem=");
-    (void)snprintf(life.transfers.problem, sizeof(life.transfers.problem), "%s",
-                   problem != nullptr ? problem : "");
+    snprintf(life.transfers.problem, sizeof(life.transfers.problem), "%s",
+             problem != nullptr ? problem : "");
     const char *status = value(words, "status=");
     if (status != nullptr) {
-        (void)snprintf(life.transfers.status, sizeof(life.transfers.status), "%s", status);
+        snprintf(life.transfers.status, sizeof(life.transfers.status), "%s", status);
     }
 }
 
@@ -231,22 +231,21 @@ static void describe(char text[LINE_SIZE], char *ret_words[WORDS_MAX], bool is_i
     char weight[16] = "default";
     char next[16] = "none";
     if (fields->weights.weight >= 0) {
-        (void)snprintf(weight, sizeof(weight), "%d", fields->weights.weight);
+        snprintf(weight, sizeof(weight), "%d", fields->weights.weight);
     }
     if (fields->weights.next_weight >= 0) {
-        (void)snprintf(next, sizeof(next), "%d", fields->weights.next_weight);
+        snprintf(next, sizeof(next), "%d", fields->weights.next_weight);
     }
-    (void)snprintf(text, LINE_SIZE,
-                   "%s weight=%s next=%s percent=%u status=%s problem=%s health=%s load=%u "
-                   "refused=%s reads=%s incomplete=%u outcome=%s",
-                   phases[life.phase], weight, next, fields->weights.slow_start_percent,
-                   fields->status[0] != '\0' ? fields->status : "none",
-                   fields->problem[0] != '\0' ? fields->problem : "none",
-                   fields->health.is_unhealthy ? failures[fields->health.failure] : "passing",
-                   (unsigned)fields->report.load, life.is_refused ? "true" : "false",
-                   rf_lifecycle_needs_reads(&life) && !is_initial ? "true" : "false",
-                   life.incomplete_count,
-                   life.phase == RF_PHASE_LEFT ? outcomes[life.outcome] : "none");
+    snprintf(text, LINE_SIZE,
+             "%s weight=%s next=%s percent=%u status=%s problem=%s health=%s load=%u "
+             "refused=%s reads=%s incomplete=%u outcome=%s",
+             phases[life.phase], weight, next, fields->weights.slow_start_percent,
+             fields->status[0] != '\0' ? fields->status : "none",
+             fields->problem[0] != '\0' ? fields->problem : "none",
+             fields->health.is_unhealthy ? failures[fields->health.failure] : "passing",
+             (unsigned)fields->report.load, life.is_refused ? "true" : "false",
+             rf_lifecycle_needs_reads(&life) && !is_initial ? "true" : "false",
+             life.incomplete_count, life.phase == RF_PHASE_LEFT ? outcomes[life.outcome] : "none");
     split(text, " ", ret_words);
 }
 
@@ -298,9 +297,8 @@ static void run_file(const char *path)
     assert_int_equal(fclose(file), 0);
 }
 
-static void all_scenarios_pass(void **state)
+static void all_scenarios_pass(void **)
 {
-    (void)state;
     glob_t paths;
     assert_int_equal(glob(RF_TESTS_DIR "/vectors/lifecycle/*.txt", 0, nullptr, &paths), 0);
     for (size_t i = 0; i < paths.gl_pathc; i++) {

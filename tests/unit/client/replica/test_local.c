@@ -30,9 +30,8 @@ static struct rf_watch_cursor cursor;
 static struct rf_replica *replica;
 static struct regfast_reader *reader;
 
-static int start(void **state)
+static int start(void **)
 {
-    (void)state;
     catalog = nullptr;
     cursor = (struct rf_watch_cursor){};
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
@@ -42,9 +41,8 @@ static int start(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     regfast_reader_free(reader);
     rf_replica_free(replica);
     rf_catalog_free(catalog);
@@ -66,7 +64,7 @@ static void put(const char *id, const char *addr, uint32_t replicas, enum rf_mem
 static void put_number(int number, uint32_t replicas, enum rf_member_state state)
 {
     char id[16];
-    (void)snprintf(id, sizeof(id), "m%d", number);
+    snprintf(id, sizeof(id), "m%d", number);
     put(id, "h:1", replicas, state);
 }
 
@@ -100,9 +98,8 @@ static int transmit(void)
 
 /* ---- answers ---- */
 
-static void all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size(void **state)
+static void all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size(void **)
 {
-    (void)state;
     constexpr int KEYS = 300;
     constexpr int KEY_SIZE = 300;
     static uint8_t bytes[KEYS][KEY_SIZE];
@@ -154,9 +151,8 @@ static void all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size(voi
     }
 }
 
-static void the_fast_path_agrees_with_the_general_one_for_keys_of_any_size(void **state)
+static void the_fast_path_agrees_with_the_general_one_for_keys_of_any_size(void **)
 {
-    (void)state;
     const struct regfast_match_options options = {.size = sizeof(options), .spread = 1};
     for (int i = 0; i < IDS; i++) {
         put_number(i, 1000, RF_MEMBER_ALIVE);
@@ -176,9 +172,8 @@ static void the_fast_path_agrees_with_the_general_one_for_keys_of_any_size(void 
     }
 }
 
-static void arguments_that_are_none_are_refused(void **state)
+static void arguments_that_are_none_are_refused(void **)
 {
-    (void)state;
     struct regfast_owner owner;
     const struct regfast_key bad = {nullptr, 1};
     const size_t too_large = REGFAST_KEY_SIZE_MAX + 1;
@@ -215,9 +210,9 @@ static void put_in_zone(int number, uint32_t weight, int zone, const char *place
     char id[16];
     char addr[16];
     char meta[32];
-    (void)snprintf(id, sizeof(id), "m%d", number);
-    (void)snprintf(addr, sizeof(addr), "h:%d", number + 1);
-    (void)snprintf(meta, sizeof(meta), "a=zone=1\nzone=%d\nzones=2\n", zone);
+    snprintf(id, sizeof(id), "m%d", number);
+    snprintf(addr, sizeof(addr), "h:%d", number + 1);
+    snprintf(meta, sizeof(meta), "a=zone=1\nzone=%d\nzones=2\n", zone);
     const struct rf_member member = {.id = id,
                                      .group = "web",
                                      .addr = addr,
@@ -247,7 +242,7 @@ static void check_zones(uint64_t key, const int zones[IDS], int zone, int wanted
         first++;
     }
     char name[16];
-    (void)snprintf(name, sizeof(name), "%d", zone);
+    snprintf(name, sizeof(name), "%d", zone);
     const struct regfast_choice choice = choose(key, (struct regfast_match_options){.zone = name});
     assert_string_equal(choice.member.id, all[first < count ? first : 0].id);
     assert_int_equal(strtol(choice.zone, nullptr, 10), zones[number_of(choice.member.id)]);
@@ -268,9 +263,8 @@ static void check_zones(uint64_t key, const int zones[IDS], int zone, int wanted
     }
 }
 
-static void zones_follow_their_definition_in_each_placement_with_any_weights(void **state)
+static void zones_follow_their_definition_in_each_placement_with_any_weights(void **)
 {
-    (void)state;
     static const char *const placements[] = {"v2", "crc32", "nginx", "ketama"};
     struct rf_random random = {1};
     int zones[IDS];
@@ -325,9 +319,8 @@ static void run_lookups(int count, uint64_t hot, int period, struct regfast_matc
     }
 }
 
-static void a_hot_key_is_spread_by_weight_also_when_another_becomes_hot(void **state)
+static void a_hot_key_is_spread_by_weight_also_when_another_becomes_hot(void **)
 {
-    (void)state;
     put_members(8, 1000);
     for (uint64_t hot = 1; hot <= 3; hot++) {
         run_lookups(36000, hot, 3, spreading);
@@ -337,9 +330,8 @@ static void a_hot_key_is_spread_by_weight_also_when_another_becomes_hot(void **s
     }
 }
 
-static void a_hot_key_stays_in_its_zone_until_that_is_lost(void **state)
+static void a_hot_key_stays_in_its_zone_until_that_is_lost(void **)
 {
-    (void)state;
     const struct regfast_match_options options = {
         .size = sizeof(options), .zone = "2", .spread = 1};
     put_members(8, 0);
@@ -354,9 +346,8 @@ static void a_hot_key_stays_in_its_zone_until_that_is_lost(void **state)
     }
 }
 
-static void a_rare_key_is_spread_only_if_it_is_costly_again_and_again(void **state)
+static void a_rare_key_is_spread_only_if_it_is_costly_again_and_again(void **)
 {
-    (void)state;
     put_members(8, 0);
     for (int i = 0; i < 5; i++) {
         assert_true(choose(2, (struct regfast_match_options){.spread = 1, .cost = 65535}).is_owner);
@@ -369,9 +360,8 @@ static void a_rare_key_is_spread_only_if_it_is_costly_again_and_again(void **sta
     }
 }
 
-static void a_new_member_gets_only_its_share_of_a_hot_key(void **state)
+static void a_new_member_gets_only_its_share_of_a_hot_key(void **)
 {
-    (void)state;
     put_members(8, 0);
     run_lookups(3000, 1, 1, spreading);
     put_members(9, 0);
@@ -381,9 +371,8 @@ static void a_new_member_gets_only_its_share_of_a_hot_key(void **state)
     }
 }
 
-static void a_key_cools_down_while_the_reader_is_idle(void **state)
+static void a_key_cools_down_while_the_reader_is_idle(void **)
 {
-    (void)state;
     put_members(8, 0);
     run_lookups(3000, 1, 1, spreading);
     rf_replica_heartbeat(replica, 3600 * RF_S);
@@ -414,9 +403,8 @@ static void *run_reader(void *argument)
     return nullptr;
 }
 
-static void many_threads_spread_while_the_group_grows_and_shrinks(void **state)
+static void many_threads_spread_while_the_group_grows_and_shrinks(void **)
 {
-    (void)state;
     pthread_t threads[THREADS];
     struct regfast_reader *readers[THREADS];
     struct rf_random random = {3};
@@ -441,9 +429,8 @@ static void many_threads_spread_while_the_group_grows_and_shrinks(void **state)
     }
 }
 
-static void invalid_options_and_an_empty_ring_are_errors(void **state)
+static void invalid_options_and_an_empty_ring_are_errors(void **)
 {
-    (void)state;
     struct regfast_choice choice;
     assert_int_equal(regfast_local_match_with(reader, "k", 1, nullptr, &choice), REGFAST_ENOTREADY);
     assert_int_equal(transmit(), 1);
@@ -505,9 +492,8 @@ static void begin_large_table(void)
     assert_true(rf_replica_is_building(replica));
 }
 
-static void large_builds_and_patches_take_steps_while_the_group_changes(void **state)
+static void large_builds_and_patches_take_steps_while_the_group_changes(void **)
 {
-    (void)state;
     begin_large_table();
     transmit_range(400, 410, RF_MEMBER_ALIVE);
     assert_answers(false);
@@ -526,18 +512,16 @@ static void large_builds_and_patches_take_steps_while_the_group_changes(void **s
     assert_true(rf_replica_is_building(replica)); /* it is freed within a patch */
 }
 
-static void a_build_ends_with_its_ring_or_its_replica(void **state)
+static void a_build_ends_with_its_ring_or_its_replica(void **)
 {
-    (void)state;
     begin_large_table();
     transmit_range(0, 400, RF_MEMBER_FAILED);
     assert_int_equal(finish_table(), 1);
     begin_large_table();
 }
 
-static void a_busy_copy_gets_a_table_and_keeps_its_answers(void **state)
+static void a_busy_copy_gets_a_table_and_keeps_its_answers(void **)
 {
-    (void)state;
     constexpr int KEYS = 100000;
     static uint8_t expected[KEYS];
     struct regfast_owner owner;

@@ -33,7 +33,7 @@ static struct regfast_reader *reader;
 
 static void describe(int number, char id[16], struct rf_member *ret_member)
 {
-    (void)snprintf(id, 16, "m%d", number);
+    snprintf(id, 16, "m%d", number);
     *ret_member = (struct rf_member){
         .id = id, .group = "web", .addr = "h:1", .weight = 5, .has_weight = true};
 }
@@ -152,9 +152,8 @@ static void run_scenario(void)
     rf_replica_free(replica);
 }
 
-static void any_allocation_may_fail_and_what_is_published_stays(void **state)
+static void any_allocation_may_fail_and_what_is_published_stays(void **)
 {
-    (void)state;
     size_t count = 0;
     bool has_failed = true;
     while (has_failed) {

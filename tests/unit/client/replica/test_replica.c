@@ -79,7 +79,7 @@ static void stop_server(struct server *server)
 static void id_of(int number, char id[RF_NAME_SIZE_MAX + 1])
 {
     /* Some are long, so that pages are full, and so that answers do not fit a line. */
-    (void)snprintf(id, RF_NAME_SIZE_MAX + 1, "m%0*d", number % 3 == 0 ? 200 : 4, number);
+    snprintf(id, RF_NAME_SIZE_MAX + 1, "m%0*d", number % 3 == 0 ? 200 : 4, number);
 }
 
 static void put(struct server *server, int number, uint32_t replicas, enum rf_member_state state)
@@ -88,8 +88,8 @@ static void put(struct server *server, int number, uint32_t replicas, enum rf_me
     char addr[64];
     id_of(number, id);
     replicas = state == RF_MEMBER_DRAINING ? 0 : replicas;
-    (void)snprintf(addr, sizeof(addr), "10.0.0.%d:80%s", number,
-                   number % 5 == 0 ? ".and.so.on.and.so.on.and.so.on" : "");
+    snprintf(addr, sizeof(addr), "10.0.0.%d:80%s", number,
+             number % 5 == 0 ? ".and.so.on.and.so.on.and.so.on" : "");
     const struct rf_member member = {.id = id,
                                      .group = "web",
                                      .addr = addr,
@@ -123,7 +123,7 @@ static void connect_to(struct server *server)
     uint64_t version;
     char name[16];
     disconnect();
-    (void)snprintf(name, sizeof(name), "server-%d", (int)(server - servers));
+    snprintf(name, sizeof(name), "server-%d", (int)(server - servers));
     rf_replica_connected(replica, name);
     rf_replica_resume(replica, &instance, &version);
     assert_true((instance == 0) == (version == 0));
@@ -249,16 +249,14 @@ static void start_with(enum rf_placement with)
     assert_int_equal(rf_replica_reader_new(replica, &reader), 0);
 }
 
-static int start(void **state)
+static int start(void **)
 {
-    (void)state;
     start_with(RF_PLACEMENT_V2);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     regfast_reader_free(reader);
     rf_replica_free(replica);
     for (int i = 0; i < SERVERS; i++) {
@@ -410,9 +408,8 @@ static void step(struct rf_random *random, struct in_ring *ring, struct counts *
     rf_replica_heartbeat(replica, now_ns);
 }
 
-static void published_is_what_a_registry_knew_whatever_happens(void **state)
+static void published_is_what_a_registry_knew_whatever_happens(void **)
 {
-    (void)state;
     const enum rf_placement placements[] = {RF_PLACEMENT_V2, RF_PLACEMENT_CRC32};
     for (int i = 0; i < 2; i++) {
         const uint64_t seed = 20261125 + (uint64_t)i;
@@ -438,9 +435,8 @@ static void published_is_what_a_registry_knew_whatever_happens(void **state)
 
 /* ---- one by one ---- */
 
-static void replica_that_knows_nothing_says_so(void **state)
+static void replica_that_knows_nothing_says_so(void **)
 {
-    (void)state;
     struct regfast_owner owner;
     struct regfast_member_list *list = nullptr;
     struct rf_error err = {};
@@ -454,9 +450,8 @@ static void replica_that_knows_nothing_says_so(void **state)
     assert_published(&servers[0]);
 }
 
-static void answers_go_on_and_grow_old_when_the_registry_is_gone(void **state)
+static void answers_go_on_and_grow_old_when_the_registry_is_gone(void **)
 {
-    (void)state;
     put(&servers[0], 1, 1, RF_MEMBER_ALIVE);
     commit(&servers[0]);
     connect_to(&servers[0]);
@@ -481,9 +476,8 @@ static void answers_go_on_and_grow_old_when_the_registry_is_gone(void **state)
     assert_published(&servers[0]);
 }
 
-static void registry_that_knows_nobody_does_not_empty_the_ring(void **state)
+static void registry_that_knows_nobody_does_not_empty_the_ring(void **)
 {
-    (void)state;
     put(&servers[0], 1, 1, RF_MEMBER_ALIVE);
     put(&servers[0], 2, 1, RF_MEMBER_ALIVE);
     commit(&servers[0]);
@@ -512,9 +506,8 @@ static void registry_that_knows_nobody_does_not_empty_the_ring(void **state)
     assert_published(&servers[1]);
 }
 
-static void another_registry_is_believed_at_once(void **state)
+static void another_registry_is_believed_at_once(void **)
 {
-    (void)state;
     for (int i = 1; i <= 5; i++) {
         put(&servers[0], i, 1, RF_MEMBER_ALIVE);
     }
@@ -529,9 +522,8 @@ static void another_registry_is_believed_at_once(void **state)
     }
 }
 
-static void group_that_does_not_gossip_may_be_gone_at_another_registry(void **state)
+static void group_that_does_not_gossip_may_be_gone_at_another_registry(void **)
 {
-    (void)state;
     for (int source = RF_MEMBER_LEASE; source < RF_MEMBER_SOURCES_COUNT; source++) {
         const struct rf_member member = {.id = "m1",
                                          .group = "web",
@@ -552,9 +544,8 @@ static void group_that_does_not_gossip_may_be_gone_at_another_registry(void **st
 
 /* ---- what should not be ---- */
 
-static void digest_that_is_not_that_of_the_members_starts_anew(void **state)
+static void digest_that_is_not_that_of_the_members_starts_anew(void **)
 {
-    (void)state;
     static uint8_t frame[RF_WIRE_PAGE_SIZE_MAX];
     struct rf_wire_watch_reply page = {};
     struct rf_error err = {};
@@ -595,9 +586,8 @@ static int take_odd(const struct rf_wire_watch_head *head, bool more)
     return rf_replica_page(replica, &page, now_ns, nullptr);
 }
 
-static void pages_that_do_not_follow_are_refused(void **state)
+static void pages_that_do_not_follow_are_refused(void **)
 {
-    (void)state;
     const uint64_t instance = servers[0].instance;
     connect_to(&servers[0]);
     assert_int_equal(
@@ -628,9 +618,8 @@ static void pages_that_do_not_follow_are_refused(void **state)
     assert_published(&servers[0]);
 }
 
-static void placement_that_changes_builds_another_ring(void **state)
+static void placement_that_changes_builds_another_ring(void **)
 {
-    (void)state;
     for (int i = 0; i < 20; i++) {
         put(&servers[0], i, 3, RF_MEMBER_ALIVE);
     }
@@ -650,14 +639,13 @@ static void placement_that_changes_builds_another_ring(void **state)
 }
 
 /* 60 000 of one weight, then 60 000 others: together they would be more than a ring takes. */
-static void entire_group_may_be_replaced_by_another_of_the_largest_size(void **state)
+static void entire_group_may_be_replaced_by_another_of_the_largest_size(void **)
 {
-    (void)state;
     constexpr int MANY = 60000;
     for (int round = 0; round < 2; round++) {
         for (int i = 0; i < MANY; i++) {
             char id[16];
-            (void)snprintf(id, sizeof(id), "m%d", round * MANY + i);
+            snprintf(id, sizeof(id), "m%d", round * MANY + i);
             const struct rf_member member = {.id = id,
                                              .group = "web",
                                              .addr = "h:1",
@@ -674,9 +662,8 @@ static void entire_group_may_be_replaced_by_another_of_the_largest_size(void **s
     }
 }
 
-static void update_over_a_limit_leaves_the_old_answers(void **state)
+static void update_over_a_limit_leaves_the_old_answers(void **)
 {
-    (void)state;
     put(&servers[0], 1, 1, RF_MEMBER_ALIVE);
     commit(&servers[0]);
     connect_to(&servers[0]);
@@ -692,7 +679,7 @@ static void update_over_a_limit_leaves_the_old_answers(void **state)
         assert_int_equal(rf_wire_watch_reply_begin(&list, frame, sizeof(frame), 1, &head), 0);
         for (int j = 0; j < 1000; j++) {
             char id[16];
-            (void)snprintf(id, sizeof(id), "%d", i * 1000 + j);
+            snprintf(id, sizeof(id), "%d", i * 1000 + j);
             const struct rf_member member = {.id = id, .addr = "h:1", .weight = RF_REPLICAS_MAX};
             assert_int_equal(rf_wire_watch_reply_add_member(&list, &member), 0);
         }

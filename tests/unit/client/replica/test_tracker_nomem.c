@@ -55,9 +55,8 @@ static void use_placement(const char *text)
     assert_int_equal(rf_member_table_new(spec, &table, nullptr), 0);
 }
 
-static int start(void **state)
+static int start(void **)
 {
-    (void)state;
     memset(keys, 0, sizeof(keys));
     use_placement("v2");
     assert_int_equal(rf_replica_new("web", &replica, nullptr), 0);
@@ -67,9 +66,8 @@ static int start(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     regfast_tracker_free(tracker);
     regfast_reader_free(reader);
     rf_replica_free(replica);
@@ -84,8 +82,8 @@ static void put_since(unsigned number, uint32_t weight, uint64_t since_ms)
 {
     char id[ID_SIZE];
     char addr[32];
-    (void)snprintf(id, sizeof(id), "m%u", number);
-    (void)snprintf(addr, sizeof(addr), "10.0.0.1:%u", number + 1);
+    snprintf(id, sizeof(id), "m%u", number);
+    snprintf(addr, sizeof(addr), "10.0.0.1:%u", number + 1);
     const struct rf_member member = {.id = id,
                                      .group = "web",
                                      .addr = addr,
@@ -231,9 +229,8 @@ static void results_equal_the_history_of_each_key_in_every_placement(void **stat
     }
 }
 
-static void results_equal_the_history_in_rings_that_are_patched(void **state)
+static void results_equal_the_history_in_rings_that_are_patched(void **)
 {
-    (void)state;
     struct rf_random random = {.state = 5};
     for (unsigned number = 0; number < 20; number++) {
         put(number, 100);
@@ -248,9 +245,8 @@ static void results_equal_the_history_in_rings_that_are_patched(void **state)
     }
 }
 
-static void a_join_and_an_empty_ring_name_the_other_member_and_the_share(void **state)
+static void a_join_and_an_empty_ring_name_the_other_member_and_the_share(void **)
 {
-    (void)state;
     assert_no_news();
     assert_false(ownership_of(1).is_current);
     put(0, 1000);
@@ -309,9 +305,8 @@ static void start_with_two(void)
     (void)check_history();
 }
 
-static void a_new_placement_moves_all_keys(void **state)
+static void a_new_placement_moves_all_keys(void **)
 {
-    (void)state;
     start_with_two();
     const char *const placements[] = {"ketama", "ketama:fnv1a_64", "v2", "nginx"};
     for (size_t i = 0; i < 4; i++) {
@@ -330,9 +325,8 @@ static void a_new_placement_moves_all_keys(void **state)
     regfast_moves_free(moves);
 }
 
-static void an_absence_that_the_registry_has_coalesced_moves_all_keys(void **state)
+static void an_absence_that_the_registry_has_coalesced_moves_all_keys(void **)
 {
-    (void)state;
     start_with_two();
     put_since(0, 0, 1);
     put_since(0, 20, 2);
@@ -340,9 +334,8 @@ static void an_absence_that_the_registry_has_coalesced_moves_all_keys(void **sta
     assert_all_moved();
 }
 
-static void only_a_second_change_of_a_member_ends_deferring(void **state)
+static void only_a_second_change_of_a_member_ends_deferring(void **)
 {
-    (void)state;
     struct rf_wire_watch_reply page;
     start_with_two();
     for (unsigned number = 1; number < 3; number++) {
@@ -361,9 +354,8 @@ static void only_a_second_change_of_a_member_ends_deferring(void **state)
     assert_false(rf_trackers_would_miss(replica, &page));
 }
 
-static void too_many_members_count_as_all_keys(void **state)
+static void too_many_members_count_as_all_keys(void **)
 {
-    (void)state;
     put(0, 1);
     transmit();
     regfast_moves_free(take());
@@ -376,9 +368,8 @@ static void too_many_members_count_as_all_keys(void **state)
     regfast_moves_free(moves);
 }
 
-static void too_many_arcs_count_as_all_keys(void **state)
+static void too_many_arcs_count_as_all_keys(void **)
 {
-    (void)state;
     put(0, 1);
     transmit();
     regfast_moves_free(take());
@@ -432,9 +423,8 @@ static void assert_currency(bool is_current, bool was_stale)
     assert_no_news();
 }
 
-static void the_copy_expires_without_the_writer_and_a_gap_is_never_hidden(void **state)
+static void the_copy_expires_without_the_writer_and_a_gap_is_never_hidden(void **)
 {
-    (void)state;
     start_with_two();
     rf_replica_renew(replica, rf_clock_ns() + 20 * RF_MS);
     assert_currency(false, false);
@@ -465,9 +455,8 @@ static void the_copy_expires_without_the_writer_and_a_gap_is_never_hidden(void *
     assert_currency(false, false);
 }
 
-static void a_copy_with_unpublished_changes_is_not_renewed(void **state)
+static void a_copy_with_unpublished_changes_is_not_renewed(void **)
 {
-    (void)state;
     struct rf_wire_watch_reply page;
     start_with_two();
     rf_replica_renew(replica, 0);
@@ -493,9 +482,8 @@ static void *toggle(void *is_done)
     return nullptr;
 }
 
-static void a_loss_can_be_collected_as_soon_as_a_lookup_shows_it(void **state)
+static void a_loss_can_be_collected_as_soon_as_a_lookup_shows_it(void **)
 {
-    (void)state;
     atomic_bool is_done = false;
     pthread_t thread;
     int key = 0;

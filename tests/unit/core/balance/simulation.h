@@ -151,7 +151,7 @@ static inline void start(struct scenario scenario, unsigned seed)
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &sim.table, nullptr),
                      0);
     for (size_t i = 0; i < scenario.members_count; i++) {
-        (void)snprintf(sim.members[i].id, sizeof(sim.members[i].id), "%u", (unsigned)i);
+        snprintf(sim.members[i].id, sizeof(sim.members[i].id), "%u", (unsigned)i);
         memset(sim.members[i].reports, 0, sizeof(sim.members[i].reports));
         start_member(&sim.members[i], nullptr);
     }

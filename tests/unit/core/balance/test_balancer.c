@@ -41,7 +41,7 @@ static void finish(void)
 static void put(size_t number, size_t zone, uint32_t weight, const char *addr)
 {
     char id[24];
-    (void)snprintf(id, sizeof(id), "m%zu", number);
+    snprintf(id, sizeof(id), "m%zu", number);
     const struct rf_member member = {.id = id,
                                      .group = "web",
                                      .addr = addr,
@@ -70,9 +70,8 @@ static size_t follow(void)
     return balancer.work;
 }
 
-static void only_pages_with_new_zones_or_weights_are_indexed_again(void **state)
+static void only_pages_with_new_zones_or_weights_are_indexed_again(void **)
 {
-    (void)state;
     constexpr int COUNT = 4000;
     start(RF_PLACEMENT_V2);
     for (size_t i = 0; i < COUNT; i++) {
@@ -142,9 +141,8 @@ static void run_history(enum rf_placement placement, size_t members_max, int ste
     finish();
 }
 
-static void owners_never_differ_from_those_of_a_new_index(void **state)
+static void owners_never_differ_from_those_of_a_new_index(void **)
 {
-    (void)state;
     run_history(RF_PLACEMENT_V2, 6, 100);
     run_history(RF_PLACEMENT_V2, 200, 200);
     run_history(RF_PLACEMENT_V2, 2000, 20);

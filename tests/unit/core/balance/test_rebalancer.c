@@ -68,15 +68,13 @@ static void measure_late_and_cold(unsigned seed, double figures[2])
     figures[0] = busiest_from(0) / fmax(1, heaviest_key() * 1.10 / 1.15);
 }
 
-static void tenants_come_to_rest_with_late_reports_and_cold_keys(void **state)
+static void tenants_come_to_rest_with_late_reports_and_cold_keys(void **)
 {
-    (void)state;
     expect_at_most("busiest, moved in the second hour", measure_late_and_cold, 1.15, 0.03);
 }
 
-static void without_a_hold_they_do_not(void **state)
+static void without_a_hold_they_do_not(void **)
 {
-    (void)state;
     struct scenario scenario = tenants;
     scenario.late_rounds = 2;
     scenario.cold_rounds = 30;
@@ -94,9 +92,8 @@ static void measure_shards(unsigned seed, double figures[2])
     figures[0] = busiest_from(0) * 128 / 30;
 }
 
-static void equal_shards_end_evenly_spread(void **state)
+static void equal_shards_end_evenly_spread(void **)
 {
-    (void)state;
     expect_at_most("shards on one member", measure_shards, 5.001, 0);
 }
 
@@ -114,9 +111,8 @@ static void measure_calm(unsigned seed, double figures[2])
     }
 }
 
-static void uniform_keys_and_a_surge_of_all_load_move_next_to_nothing(void **state)
+static void uniform_keys_and_a_surge_of_all_load_move_next_to_nothing(void **)
 {
-    (void)state;
     expect_at_most("moved: uniform keys, a surge", measure_calm, 0, 0.03);
 }
 
@@ -142,15 +138,13 @@ static void measure_restarts(unsigned seed, double figures[2])
     }
 }
 
-static void a_rolling_restart_keeps_the_balance(void **state)
+static void a_rolling_restart_keeps_the_balance(void **)
 {
-    (void)state;
     expect_at_most("busiest after the restarts, and at worst later", measure_restarts, 1.2, 1.2);
 }
 
-static void an_untrue_report_neither_stops_the_others_nor_draws_their_load(void **state)
+static void an_untrue_report_neither_stops_the_others_nor_draws_their_load(void **)
 {
-    (void)state;
     static const uint64_t lies[] = {1, RF_LOAD_MAX};
     for (size_t i = 0; i < 2; i++) {
         struct scenario scenario = few_tenants;
@@ -173,9 +167,8 @@ static void an_untrue_report_neither_stops_the_others_nor_draws_their_load(void 
     finish();
 }
 
-static void a_balanced_group_recalls_its_points_from_a_member_that_fails_fast(void **state)
+static void a_balanced_group_recalls_its_points_from_a_member_that_fails_fast(void **)
 {
-    (void)state;
     start((struct scenario){.members_count = 4, .keys_count = 2000}, 1);
     for (size_t i = 0; i < sim.scenario.keys_count; i++) {
         sim.keys[i].share *= sim.keys[i].owner == 1 ? 2.5 : 1;
@@ -191,9 +184,8 @@ static void a_balanced_group_recalls_its_points_from_a_member_that_fails_fast(vo
 
 enum obstacle { NOT_CURRENT, MOVING, NEXT_WEIGHT, TURNED_OFF, UNHEALTHY, SLOW_START, OBSTACLES };
 
-static void nothing_moves_until_the_obstacle_has_gone(void **state)
+static void nothing_moves_until_the_obstacle_has_gone(void **)
 {
-    (void)state;
     for (int obstacle = 0; obstacle < OBSTACLES; obstacle++) {
         start(few_tenants, 2);
         for (size_t i = 0; i < few_tenants.members_count; i++) {
@@ -228,9 +220,8 @@ static void nothing_moves_until_the_obstacle_has_gone(void **state)
     finish();
 }
 
-static void a_member_takes_its_points_back_when_the_heavy_keys_have_gone(void **state)
+static void a_member_takes_its_points_back_when_the_heavy_keys_have_gone(void **)
 {
-    (void)state;
     start((struct scenario){.members_count = 4, .keys_count = 4000}, 1);
     struct key *heavy = &sim.keys[0];
     const size_t owner = heavy->owner;
@@ -245,9 +236,8 @@ static void a_member_takes_its_points_back_when_the_heavy_keys_have_gone(void **
     finish();
 }
 
-static void the_meter_charges_the_point_that_owns_the_key(void **state)
+static void the_meter_charges_the_point_that_owns_the_key(void **)
 {
-    (void)state;
     static struct rf_meter_sample sample;
     start(few_tenants, 1);
     struct member *member = &sim.members[0];

@@ -96,9 +96,8 @@ static void read_table(const char *path)
 }
 
 /* Each key has a log-normal rate, and ten times that rate in about one minute of forty. */
-static int generate_bursts(void **state)
+static int generate_bursts(void **)
 {
-    (void)state;
     sim.random.state = 1;
     table.interval_s = 60;
     table.intervals_count = 8 * 60;
@@ -237,9 +236,8 @@ static struct figures measure(enum situation situation, size_t members_count, un
 
 /* ---- tests ---- */
 
-static void short_bursts_move_little_load(void **state)
+static void short_bursts_move_little_load(void **)
 {
-    (void)state;
     const struct figures ring = measure(PLAIN, 5, 1, false);
     const struct figures plain = measure(PLAIN, 5, 1, true);
     const struct figures cold = measure(COLD, 5, 1, true);
@@ -247,16 +245,14 @@ static void short_bursts_move_little_load(void **state)
     assert_true(cold.p95 < ring.p95 && cold.moved < 0.25);
 }
 
-static void a_member_that_fails_fast_does_not_collect_requests(void **state)
+static void a_member_that_fails_fast_does_not_collect_requests(void **)
 {
-    (void)state;
     assert_true(measure(FAILING, 5, 1, true).first_share <
                 1.15 * measure(PLAIN, 5, 1, false).first_share);
 }
 
-static void a_flapping_member_does_not_stop_rebalancing(void **state)
+static void a_flapping_member_does_not_stop_rebalancing(void **)
 {
-    (void)state;
     const double limit = 0.9 * measure(PLAIN, 5, 2, false).median;
     assert_true(measure(FLAPPING, 5, 2, true).median < limit);
     assert_true(measure(FLAPPING_OFTEN, 5, 2, true).median < limit);

@@ -8,9 +8,8 @@
 
 #include <cmocka.h>
 
-static void the_limit_doubles_up_to_the_maximum_after_any_number_of_failures(void **state)
+static void the_limit_doubles_up_to_the_maximum_after_any_number_of_failures(void **)
 {
-    (void)state;
     uint64_t expected = 50;
     for (unsigned failures = 0; failures < 200; failures++) {
         assert_int_equal(rf_backoff_ns(failures, 50, 2000, nullptr), expected);
@@ -18,9 +17,8 @@ static void the_limit_doubles_up_to_the_maximum_after_any_number_of_failures(voi
     }
 }
 
-static void jitter_covers_the_upper_half_of_the_limit(void **state)
+static void jitter_covers_the_upper_half_of_the_limit(void **)
 {
-    (void)state;
     struct rf_random random = {1};
     uint64_t seen = 0;
     for (int i = 0; i < 1000; i++) {

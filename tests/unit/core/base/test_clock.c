@@ -7,9 +7,8 @@
 
 #include <cmocka.h>
 
-static void clocks_never_go_back(void **state)
+static void clocks_never_go_back(void **)
 {
-    (void)state;
     uint64_t (*const clocks[])(void) = {rf_clock_ns, rf_clock_boot_ns};
     for (size_t i = 0; i < 2; i++) {
         uint64_t last_ns = clocks[i]();
@@ -22,17 +21,15 @@ static void clocks_never_go_back(void **state)
     }
 }
 
-static void the_time_of_day_is_that_of_the_system(void **state)
+static void the_time_of_day_is_that_of_the_system(void **)
 {
-    (void)state;
     time_t before_s = time(nullptr);
     uint64_t now_ns = rf_clock_wall_ns();
     assert_uint_in_range(now_ns / RF_S, (uint64_t)before_s, (uint64_t)before_s + 60);
 }
 
-static void times_become_seconds_and_nanoseconds(void **state)
+static void times_become_seconds_and_nanoseconds(void **)
 {
-    (void)state;
     struct timespec time = rf_clock_timespec(3 * RF_S + 250 * RF_MS + 7);
     assert_int_equal(time.tv_sec, 3);
     assert_int_equal(time.tv_nsec, 250000007);
@@ -41,9 +38,8 @@ static void times_become_seconds_and_nanoseconds(void **state)
     assert_int_equal(time.tv_nsec, 999999999);
 }
 
-static void times_are_formatted_as_by_gmtime(void **state)
+static void times_are_formatted_as_by_gmtime(void **)
 {
-    (void)state;
     char text[RF_TIME_TEXT_SIZE];
     for (time_t s = 0; s < INT32_MAX - 86399; s += 86399) {
         char expected[RF_TIME_TEXT_SIZE];

@@ -10,9 +10,8 @@
 
 #include "core/base/clock.h"
 
-static void invalid_durations_are_refused_with_the_remedy(void **state)
+static void invalid_durations_are_refused_with_the_remedy(void **)
 {
-    (void)state;
     static const char *const texts[] = {"",       "s",     ".5s",  "-1s", "+1s",  " 1s",
                                         "1s ",    "1 s",   "1d",   "1S",  "1m30", "1..s",
                                         "1.2.3s", "1e3ms", "0x1s", "1mss"};
@@ -27,9 +26,8 @@ static void invalid_durations_are_refused_with_the_remedy(void **state)
     assert_int_equal(ns, 7);
 }
 
-static void durations_are_parsed_and_formatted(void **state)
+static void durations_are_parsed_and_formatted(void **)
 {
-    (void)state;
     static const struct {
         const char *text;
         uint64_t ns;

@@ -34,18 +34,16 @@ static const char *trace(const char *list)
     return text;
 }
 
-static void entries_are_taken_one_after_the_other_without_their_spaces(void **state)
+static void entries_are_taken_one_after_the_other_without_their_spaces(void **)
 {
-    (void)state;
     assert_string_equal(trace("a:1"), "[a:1]");
     assert_string_equal(trace("a:1,b:2"), "[a:1][b:2]");
     assert_string_equal(trace("  a:1 ,  b c ,d"), "[a:1][b c][d]");
     assert_string_equal(trace("\ta:1\r\n,\n b:2\t,\r\n"), "[a:1][b:2]");
 }
 
-static void empty_entries_are_skipped_and_an_empty_list_is_refused(void **state)
+static void empty_entries_are_skipped_and_an_empty_list_is_refused(void **)
 {
-    (void)state;
     assert_string_equal(trace(""), "the list '' is empty");
     assert_string_equal(trace("a:1,,b:2"), "[a:1][b:2]");
     assert_string_equal(trace("a:1,  "), "[a:1]");
@@ -53,9 +51,8 @@ static void empty_entries_are_skipped_and_an_empty_list_is_refused(void **state)
     assert_string_equal(trace(" , "), "the list ' , ' is empty");
 }
 
-static void entries_are_cut_in_place(void **state)
+static void entries_are_cut_in_place(void **)
 {
-    (void)state;
     const char *entries[2] = {"before", "before"};
     struct rf_error err = {};
     char one[] = "a:1 ";

@@ -10,9 +10,8 @@
 
 #include <cmocka.h>
 
-static void error_prefixes_read_from_the_outside_in(void **state)
+static void error_prefixes_read_from_the_outside_in(void **)
 {
-    (void)state;
     struct rf_error err = {};
     assert_int_equal(rf_error_set(&err, -EINVAL, "replicas '%s': not a number", "abc"), -EINVAL);
     assert_int_equal(rf_error_prefix(&err, -EINVAL, "member '%s'", "a"), -EINVAL);
@@ -20,9 +19,8 @@ static void error_prefixes_read_from_the_outside_in(void **state)
     assert_int_equal(err.code, -EINVAL);
 }
 
-static void error_texts_are_cut_not_overrun(void **state)
+static void error_texts_are_cut_not_overrun(void **)
 {
-    (void)state;
     struct rf_error err = {};
     char text[2 * RF_ERROR_TEXT_SIZE];
     memset(text, 'x', sizeof(text) - 1);
@@ -33,9 +31,8 @@ static void error_texts_are_cut_not_overrun(void **state)
     assert_int_equal(strlen(err.text), RF_ERROR_TEXT_SIZE - 1);
 }
 
-static void error_may_be_null_and_every_code_has_a_text(void **state)
+static void error_may_be_null_and_every_code_has_a_text(void **)
 {
-    (void)state;
     assert_int_equal(rf_error_set(nullptr, -ENOMEM, "ring of %d points", 1), -ENOMEM);
     assert_int_equal(rf_error_prefix(nullptr, -ENOMEM, "group"), -ENOMEM);
     for (int code = RF_EMALFORMED; code >= RF_EUNSUPPORTED; code--) {

@@ -35,9 +35,8 @@ static struct thing *find(const struct rf_hash_table *table, uint32_t key)
     return link == nullptr ? nullptr : RF_CONTAINER(link, struct thing, link);
 }
 
-static void an_empty_table_finds_nothing(void **state)
+static void an_empty_table_finds_nothing(void **)
 {
-    (void)state;
     struct rf_hash_table table = {};
     assert_null(rf_hash_table_find(&table, 0));
     rf_hash_table_shrink(&table);
@@ -47,9 +46,8 @@ static void an_empty_table_finds_nothing(void **state)
     assert_null(rf_hash_table_find(&table, 0));
 }
 
-static void finds_what_is_in_it_through_any_history(void **state)
+static void finds_what_is_in_it_through_any_history(void **)
 {
-    (void)state;
     struct rf_hash_table table = {};
     struct rf_random random = {1};
     size_t count = 0;
@@ -81,9 +79,8 @@ static void finds_what_is_in_it_through_any_history(void **state)
     rf_hash_table_fini(&table);
 }
 
-static void a_loop_sees_each_thing_once_and_may_remove_it(void **state)
+static void a_loop_sees_each_thing_once_and_may_remove_it(void **)
 {
-    (void)state;
     struct rf_hash_table table = {};
     for (uint32_t key = 0; key < THINGS; key++) {
         things[key].key = key;

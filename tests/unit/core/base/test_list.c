@@ -27,9 +27,8 @@ static void expect(const struct rf_list *list, const char *names)
     assert_ptr_equal(list->last, last);
 }
 
-static void things_are_in_the_order_in_which_they_came(void **state)
+static void things_are_in_the_order_in_which_they_came(void **)
 {
-    (void)state;
     struct thing things[] = {{.name = 'a'}, {.name = 'b'}, {.name = 'c'}};
     struct rf_list list = {};
     expect(&list, "");
@@ -39,9 +38,8 @@ static void things_are_in_the_order_in_which_they_came(void **state)
     expect(&list, "abc");
 }
 
-static void any_thing_can_be_taken_out_and_come_back(void **state)
+static void any_thing_can_be_taken_out_and_come_back(void **)
 {
-    (void)state;
     struct thing things[] = {{.name = 'a'}, {.name = 'b'}, {.name = 'c'}};
     struct rf_list list = {};
     for (size_t i = 0; i < 3; i++) {
@@ -60,9 +58,8 @@ static void any_thing_can_be_taken_out_and_come_back(void **state)
     expect(&list, "b");
 }
 
-static void a_thing_is_queued_once_until_it_is_popped(void **state)
+static void a_thing_is_queued_once_until_it_is_popped(void **)
 {
-    (void)state;
     struct thing things[] = {{.name = 'a'}, {.name = 'b'}};
     struct rf_list list = {};
     for (size_t i = 0; i < 4; i++) {

@@ -11,24 +11,21 @@
 
 #include "core/base/clock.h"
 
-static void keep_line(void *context, enum rf_log_level level, const char *line)
+static void keep_line(void *context, enum rf_log_level, const char *line)
 {
-    (void)level;
-    (void)snprintf(context, 64, "%s", line);
+    snprintf(context, 64, "%s", line);
 }
 
-static void log_lines_stay_one_line_whatever_is_in_them(void **state)
+static void log_lines_stay_one_line_whatever_is_in_them(void **)
 {
-    (void)state;
     char kept[64] = "";
     const struct rf_log log = {.level_max = RF_LOG_INFO, .write = keep_line, .context = kept};
     rf_log(&log, RF_LOG_INFO, "joined seed=%s", "x\n2026 error \x1b[2J\x7f forged");
     assert_string_equal(kept, "joined seed=x?2026 error ?[2J? forged");
 }
 
-static void log_lines_above_the_level_are_not_written(void **state)
+static void log_lines_above_the_level_are_not_written(void **)
 {
-    (void)state;
     char kept[64] = "nothing";
     const struct rf_log log = {.level_max = RF_LOG_WARN, .write = keep_line, .context = kept};
     rf_log(&log, RF_LOG_INFO, "joined");
@@ -37,9 +34,8 @@ static void log_lines_above_the_level_are_not_written(void **state)
     assert_string_equal(kept, "alone");
 }
 
-static void a_limit_admits_some_lines_per_period_and_counts_the_others(void **state)
+static void a_limit_admits_some_lines_per_period_and_counts_the_others(void **)
 {
-    (void)state;
     struct rf_log_limit limit = {};
     for (int i = 0; i < 5; i++) {
         assert_int_equal(rf_log_admit(&limit, 5 * RF_S, 2, 10), i < 2);

@@ -17,9 +17,8 @@ struct item {
 
 constexpr int ITEM_SIZE = offsetof(struct item, name);
 
-static void the_key_is_the_name_and_the_group(void **state)
+static void the_key_is_the_name_and_the_group(void **)
 {
-    (void)state;
     struct rf_map map = {};
     assert_null(rf_map_find(&map, "a", "bc"));
     struct item *item = rf_map_get(&map, ITEM_SIZE, "a", "bc");
@@ -33,9 +32,8 @@ static void the_key_is_the_name_and_the_group(void **state)
     assert_null(rf_map_find(&map, "a", "bc"));
 }
 
-static void keys_with_the_same_hash_are_told_apart(void **state)
+static void keys_with_the_same_hash_are_told_apart(void **)
 {
-    (void)state;
     struct rf_map map = {};
     struct item *item = rf_map_add(&map, ITEM_SIZE, "a", "g");
     const char *const others[][2] = {{"b", "g"}, {"a", "h"}};
@@ -48,9 +46,8 @@ static void keys_with_the_same_hash_are_told_apart(void **state)
     rf_map_fini(&map);
 }
 
-static void items_may_share_a_key(void **state)
+static void items_may_share_a_key(void **)
 {
-    (void)state;
     struct rf_map map = {};
     void *first = rf_map_add(&map, ITEM_SIZE, "a", nullptr);
     void *second = rf_map_add(&map, ITEM_SIZE, "a", nullptr);
@@ -62,13 +59,12 @@ static void items_may_share_a_key(void **state)
     rf_map_fini(&map);
 }
 
-static void a_loop_sees_each_item_once_and_may_delete_it(void **state)
+static void a_loop_sees_each_item_once_and_may_delete_it(void **)
 {
-    (void)state;
     struct rf_map map = {};
     for (unsigned i = 0; i < 1000; i++) {
         char name[16];
-        (void)snprintf(name, sizeof(name), "%u", i);
+        snprintf(name, sizeof(name), "%u", i);
         ((struct item *)rf_map_add(&map, ITEM_SIZE, name, nullptr))->value = i;
     }
     unsigned sum = 0;

@@ -10,9 +10,8 @@
 
 #include <cmocka.h>
 
-static void texts_without_control_characters_are_clean(void **state)
+static void texts_without_control_characters_are_clean(void **)
 {
-    (void)state;
     assert_true(rf_text_is_clean(""));
     assert_true(rf_text_is_clean(" ~Zürich'\\"));
     assert_false(rf_text_is_clean("a\n"));
@@ -21,9 +20,8 @@ static void texts_without_control_characters_are_clean(void **state)
 }
 
 /* What a terminal obeys, and what makes a text look like another one. */
-static void what_terminals_obey_is_escaped_or_replaced(void **state)
+static void what_terminals_obey_is_escaped_or_replaced(void **)
 {
-    (void)state;
     static const struct {
         const char *text;
         const char *escaped;
@@ -56,9 +54,8 @@ static void what_terminals_obey_is_escaped_or_replaced(void **state)
     free(kept);
 }
 
-static void quotes_cannot_be_broken_out_of(void **state)
+static void quotes_cannot_be_broken_out_of(void **)
 {
-    (void)state;
     char quoted[RF_QUOTE_SIZE];
     assert_string_equal(rf_text_quote(nullptr, quoted), "(none)");
     assert_string_equal(rf_text_quote("", quoted), "''");
@@ -68,9 +65,8 @@ static void quotes_cannot_be_broken_out_of(void **state)
                         "'\\xe2\\x80\\xae\u00fc\\xc2\\x85'");
 }
 
-static void quotes_of_any_length_fit_and_end_in_dots_if_cut(void **state)
+static void quotes_of_any_length_fit_and_end_in_dots_if_cut(void **)
 {
-    (void)state;
     char text[3 * RF_QUOTE_SIZE];
     char quoted[RF_QUOTE_SIZE];
     for (size_t size = 0; size < sizeof(text); size++) {

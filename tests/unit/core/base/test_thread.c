@@ -18,9 +18,8 @@ static void *read_mask(void *context)
     return context;
 }
 
-static void thread_takes_no_signals_and_its_starter_those_that_it_took(void **state)
+static void thread_takes_no_signals_and_its_starter_those_that_it_took(void **)
 {
-    (void)state;
     pthread_t thread;
     sigset_t mask;
     void *returned;
@@ -39,9 +38,8 @@ static void *count_one(void *item)
     return nullptr;
 }
 
-static void each_item_is_run_once(void **state)
+static void each_item_is_run_once(void **)
 {
-    (void)state;
     int items[150] = {};
     rf_thread_each(count_one, items, 150, sizeof(items[0]));
     for (size_t i = 0; i < 150; i++) {
@@ -50,9 +48,8 @@ static void each_item_is_run_once(void **state)
     rf_thread_each(count_one, nullptr, 0, sizeof(items[0]));
 }
 
-static void a_child_has_its_own_process_id_even_without_fork_handlers(void **state)
+static void a_child_has_its_own_process_id_even_without_fork_handlers(void **)
 {
-    (void)state;
     int status;
     assert_int_equal(rf_process_id(), getpid());
     const pid_t child = _Fork();

@@ -73,9 +73,8 @@ static const char *show(const struct rf_catalog *catalog, char *text, size_t siz
     return text;
 }
 
-static void the_first_commit_makes_a_catalog_even_if_it_is_empty(void **state)
+static void the_first_commit_makes_a_catalog_even_if_it_is_empty(void **)
 {
-    (void)state;
     struct rf_catalog *catalog = commit();
     assert_non_null(catalog);
     assert_int_equal(catalog->version, 1);
@@ -114,9 +113,8 @@ static void members_come_sorted_in_sorted_groups(void **state)
     rf_catalog_free(second);
 }
 
-static void untouched_groups_are_shared_and_keep_their_version(void **state)
+static void untouched_groups_are_shared_and_keep_their_version(void **)
 {
-    (void)state;
     assert_int_equal(put_alive("web", "a"), 1);
     assert_int_equal(put_alive("db", "b"), 1);
     struct rf_catalog *first = commit();
@@ -132,9 +130,8 @@ static void untouched_groups_are_shared_and_keep_their_version(void **state)
     rf_catalog_free(first);
 }
 
-static void an_address_change_keeps_the_ring_but_not_version_and_digest(void **state)
+static void an_address_change_keeps_the_ring_but_not_version_and_digest(void **)
 {
-    (void)state;
     assert_int_equal(put("web", "a", "h:1", 10, RF_MEMBER_ALIVE), 1);
     assert_int_equal(put("web", "b", "h:2", 10, RF_MEMBER_ALIVE), 1);
     struct rf_catalog *first = commit();
@@ -161,9 +158,8 @@ static void an_address_change_keeps_the_ring_but_not_version_and_digest(void **s
     rf_catalog_free(third);
 }
 
-static void leaving_keeps_ring_and_digest_left_and_failed_do_not(void **state)
+static void leaving_keeps_ring_and_digest_left_and_failed_do_not(void **)
 {
-    (void)state;
     assert_int_equal(put_alive("web", "a"), 1);
     assert_int_equal(put_alive("web", "b"), 1);
     struct rf_catalog *catalogs[6] = {commit()};
@@ -202,9 +198,8 @@ static void leaving_keeps_ring_and_digest_left_and_failed_do_not(void **state)
     }
 }
 
-static void nothing_changed_makes_no_catalog(void **state)
+static void nothing_changed_makes_no_catalog(void **)
 {
-    (void)state;
     assert_int_equal(put_alive("web", "a"), 1);
     struct rf_catalog *first = commit();
     assert_int_equal(put_alive("web", "a"), 0);
@@ -213,9 +208,8 @@ static void nothing_changed_makes_no_catalog(void **state)
     rf_catalog_free(first);
 }
 
-static void one_id_may_be_in_several_groups(void **state)
+static void one_id_may_be_in_several_groups(void **)
 {
-    (void)state;
     char text[200];
     assert_int_equal(put_alive("web", "a"), 1);
     assert_int_equal(put_alive("web", "b"), 1);
@@ -240,9 +234,8 @@ static void one_id_may_be_in_several_groups(void **state)
     rf_catalog_free(fourth);
 }
 
-static void sweep_forgets_who_was_not_named_since_the_mark(void **state)
+static void sweep_forgets_who_was_not_named_since_the_mark(void **)
 {
-    (void)state;
     char text[200];
     for (const char *ids = "abcdefgh"; *ids != '\0'; ids++) {
         const char id[2] = {*ids, '\0'};
@@ -269,9 +262,8 @@ static void sweep_forgets_who_was_not_named_since_the_mark(void **state)
     rf_catalog_free(third);
 }
 
-static void group_names_are_found_by_size_not_by_nul(void **state)
+static void group_names_are_found_by_size_not_by_nul(void **)
 {
-    (void)state;
     assert_int_equal(put_alive("web", "a"), 1);
     struct rf_catalog *catalog = commit();
     assert_non_null(rf_catalog_group(catalog, "web-and-more", 3));
@@ -282,9 +274,8 @@ static void group_names_are_found_by_size_not_by_nul(void **state)
 }
 
 /* Whoever announces members picks the names, and knows how keys are hashed. */
-static void group_names_cannot_be_picked_for_one_bucket(void **state)
+static void group_names_cannot_be_picked_for_one_bucket(void **)
 {
-    (void)state;
     constexpr int COUNT = 512;
     for (unsigned i = 0, count = 0; count < COUNT; i++) {
         char name[32];
@@ -308,9 +299,8 @@ static void group_names_cannot_be_picked_for_one_bucket(void **state)
     rf_catalog_free(catalog);
 }
 
-static void bad_members_are_refused_and_nobody_else_is(void **state)
+static void bad_members_are_refused_and_nobody_else_is(void **)
 {
-    (void)state;
     char text[200];
     struct rf_error err = {};
     assert_int_equal(put_alive("web", "a"), 1);

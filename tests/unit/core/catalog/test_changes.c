@@ -70,7 +70,7 @@ static void bring_up_to_date(struct view *view, const struct rf_group *group)
 static void change_something(struct rf_member_table *changed, struct rf_random *random)
 {
     char id[16];
-    (void)snprintf(id, sizeof(id), "m%u", (unsigned)rf_random_below(random, IDS));
+    snprintf(id, sizeof(id), "m%u", (unsigned)rf_random_below(random, IDS));
     if (rf_random_below(random, 3) == 0) {
         (void)rf_member_table_remove(changed, "web", id);
         return;
@@ -104,9 +104,8 @@ static size_t check_views(struct view *views, const size_t *count, const struct 
     return usable;
 }
 
-static void what_has_changed_brings_any_earlier_view_up_to_date(void **state)
+static void what_has_changed_brings_any_earlier_view_up_to_date(void **)
 {
-    (void)state;
     struct rf_random random = {.state = 20261123};
     struct view *views = calloc(VIEWS, sizeof(views[0]));
     assert_non_null(views);
@@ -142,9 +141,8 @@ static void put(const char *id)
     assert_int_equal(rf_member_table_put(table, &member, nullptr), 1);
 }
 
-static void a_group_remembers_so_many_tombstones_and_no_more(void **state)
+static void a_group_remembers_so_many_tombstones_and_no_more(void **)
 {
-    (void)state;
     put("stays");
     struct rf_catalog *catalog = commit();
     assert_int_equal(rf_catalog_group(catalog, "web", 3)->since, 1);
@@ -162,18 +160,17 @@ static void a_group_remembers_so_many_tombstones_and_no_more(void **state)
     rf_catalog_free(catalog);
 }
 
-static void more_removals_at_once_than_fit_leave_nothing_to_go_on_from(void **state)
+static void more_removals_at_once_than_fit_leave_nothing_to_go_on_from(void **)
 {
-    (void)state;
     char id[16];
     put("stays");
     for (int i = 0; i < RF_TOMBSTONES_MAX + 1; i++) {
-        (void)snprintf(id, sizeof(id), "m%d", i);
+        snprintf(id, sizeof(id), "m%d", i);
         put(id);
     }
     rf_catalog_free(commit());
     for (int i = 0; i < RF_TOMBSTONES_MAX + 1; i++) {
-        (void)snprintf(id, sizeof(id), "m%d", i);
+        snprintf(id, sizeof(id), "m%d", i);
         assert_int_equal(rf_member_table_remove(table, "web", id), 1);
     }
     struct rf_catalog *catalog = commit();
@@ -181,9 +178,8 @@ static void more_removals_at_once_than_fit_leave_nothing_to_go_on_from(void **st
     rf_catalog_free(catalog);
 }
 
-static void a_group_that_came_back_has_no_past(void **state)
+static void a_group_that_came_back_has_no_past(void **)
 {
-    (void)state;
     put("a");
     rf_catalog_free(commit());
     assert_int_equal(rf_member_table_remove(table, "web", "a"), 1);

@@ -19,22 +19,20 @@ static struct rf_member member_of(const char *group, const char *id, const char 
 }
 
 /* The table of docs/reference/binary-protocol.md. */
-static void digests_are_those_of_the_document(void **state)
+static void digests_are_those_of_the_document(void **)
 {
-    (void)state;
     const struct rf_member a = member_of("web", "a", "10.0.0.1:80", 1000);
     const struct rf_member b = member_of("web", "b", "10.0.0.2:80", 65535);
     const struct rf_member c = member_of("grün", "c", "[::1]:443", 1);
     const uint64_t web = rf_digest_group("v2", rf_digest_member(&a) + rf_digest_member(&b));
     const uint64_t sum = web + rf_digest_group("v2", rf_digest_member(&c));
     char line[512];
-    (void)snprintf(
-        line, sizeof(line), "%016llx %016llx %016llx %016llx %016llx %016llx %016llx",
-        (unsigned long long)rf_digest_member(&a), (unsigned long long)rf_digest_member(&b),
-        (unsigned long long)rf_digest_member(&c), (unsigned long long)web,
-        (unsigned long long)rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), 0),
-        (unsigned long long)rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), sum),
-        (unsigned long long)rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32), sum));
+    snprintf(line, sizeof(line), "%016llx %016llx %016llx %016llx %016llx %016llx %016llx",
+             (unsigned long long)rf_digest_member(&a), (unsigned long long)rf_digest_member(&b),
+             (unsigned long long)rf_digest_member(&c), (unsigned long long)web,
+             (unsigned long long)rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), 0),
+             (unsigned long long)rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), sum),
+             (unsigned long long)rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32), sum));
     assert_string_equal(line, "c4244781227e1089 0cac03180d6a65de 56019e96c5f15479 03c22625c833d1a8 "
                               "889cfad257848071 96ecf8d4ef7647e8 68703a0f2562bf57");
     struct rf_member e = a;
@@ -46,9 +44,8 @@ static void digests_are_those_of_the_document(void **state)
                      0x27e524ad7863b054);
 }
 
-static void a_digest_is_the_hash_of_the_bytes_that_the_document_names(void **state)
+static void a_digest_is_the_hash_of_the_bytes_that_the_document_names(void **)
 {
-    (void)state;
     static const char member_bytes[] = "\x03"
                                        "web"
                                        "\x01"
@@ -65,9 +62,8 @@ static void a_digest_is_the_hash_of_the_bytes_that_the_document_names(void **sta
                      XXH3_64bits(catalog_bytes, sizeof(catalog_bytes) - 1));
 }
 
-static void every_field_counts_and_none_runs_into_the_next(void **state)
+static void every_field_counts_and_none_runs_into_the_next(void **)
 {
-    (void)state;
     const struct rf_member members[] = {
         member_of("web", "a", "h:1", 1),   member_of("wea", "a", "h:1", 1),
         member_of("web", "b", "h:1", 1),   member_of("web", "a", "h:2", 1),
@@ -85,9 +81,8 @@ static void every_field_counts_and_none_runs_into_the_next(void **state)
     assert_int_equal(rf_digest_member(&leaving), rf_digest_member(&members[0]));
 }
 
-static void the_longest_names_are_digested(void **state)
+static void the_longest_names_are_digested(void **)
 {
-    (void)state;
     char longest[RF_NAME_SIZE_MAX + 1];
     memset(longest, 'x', RF_NAME_SIZE_MAX);
     longest[RF_NAME_SIZE_MAX] = '\0';

@@ -69,7 +69,7 @@ static void model_put(struct model *model, struct rf_member_table *table, struct
         next.group = (int)rf_random_below(random, GROUPS_COUNT);
     }
     if (!member->is_there || rf_random_below(random, 2) == 0) {
-        (void)snprintf(next.addr, sizeof(next.addr), "h:%u", (unsigned)rf_random_below(random, 3));
+        snprintf(next.addr, sizeof(next.addr), "h:%u", (unsigned)rf_random_below(random, 3));
     }
     if (!member->is_there || rf_random_below(random, 2) == 0) {
         next.replicas = (uint32_t)rf_random_below(random, 8) + 1;
@@ -210,7 +210,7 @@ static void run_model(enum rf_placement placement, uint64_t seed)
     struct rf_member_table *table = nullptr;
     print_message("seed %llu\n", (unsigned long long)seed);
     for (int i = 0; i < IDS_COUNT; i++) {
-        (void)snprintf(model.members[i].id, sizeof(model.members[i].id), "m%02d", i);
+        snprintf(model.members[i].id, sizeof(model.members[i].id), "m%02d", i);
     }
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(placement), &table, nullptr), 0);
     for (int step = 0; step < 8000; step++) {
@@ -246,9 +246,8 @@ static void run_model(enum rf_placement placement, uint64_t seed)
     }
 }
 
-static void random_changes_agree_with_a_plain_array(void **state)
+static void random_changes_agree_with_a_plain_array(void **)
 {
-    (void)state;
     run_model(RF_PLACEMENT_V2, 1);
     run_model(RF_PLACEMENT_V2, 20261123);
     run_model(RF_PLACEMENT_CRC32, 3);
@@ -265,7 +264,7 @@ static void put_number(struct rf_member_table *table, uint32_t number, const cha
                                      .weight = number % 17 + 1,
                                      .has_weight = true,
                                      .state = RF_MEMBER_ALIVE};
-    (void)snprintf(id, sizeof(id), "%u", number);
+    snprintf(id, sizeof(id), "%u", number);
     assert_true(rf_member_table_put(table, &member, nullptr) >= 0);
 }
 
@@ -291,7 +290,7 @@ static struct rf_catalog *arrive(struct rf_random *random)
             assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);
             rf_catalog_free(catalog);
         }
-        (void)snprintf(id, sizeof(id), "%u", extra);
+        snprintf(id, sizeof(id), "%u", extra);
         assert_int_equal(rf_member_table_remove(table, group_names[extra % GROUPS_COUNT], id), 1);
     }
     for (uint32_t i = 0; i < COUNT; i++) {
@@ -304,9 +303,8 @@ static struct rf_catalog *arrive(struct rf_random *random)
     return catalog;
 }
 
-static void any_order_of_arrival_gives_equal_digests_and_answers(void **state)
+static void any_order_of_arrival_gives_equal_digests_and_answers(void **)
 {
-    (void)state;
     struct rf_random random = {20261123};
     struct rf_catalog *first = arrive(&random);
     for (int round = 0; round < 10; round++) {
@@ -352,7 +350,7 @@ static void put_many(struct rf_member_table *table, const char *group, uint32_t 
 {
     for (uint32_t i = first; i < first + count; i++) {
         char id[16];
-        (void)snprintf(id, sizeof(id), "%u", i);
+        snprintf(id, sizeof(id), "%u", i);
         assert_int_equal(put(table, group, id, replicas, state, nullptr), 1);
     }
 }
@@ -364,9 +362,8 @@ static struct rf_member_table *make_member_table(void)
     return table;
 }
 
-static void a_full_ring_refuses_one_member_more_and_stays_as_it_was(void **state)
+static void a_full_ring_refuses_one_member_more_and_stays_as_it_was(void **)
 {
-    (void)state;
     struct rf_member_table *table = make_member_table();
     struct rf_catalog *catalog = nullptr;
     struct rf_error err = {};
@@ -390,9 +387,8 @@ static void a_full_ring_refuses_one_member_more_and_stays_as_it_was(void **state
     rf_member_table_free(table);
 }
 
-static void an_excessive_weight_is_refused_where_the_points_end(void **state)
+static void an_excessive_weight_is_refused_where_the_points_end(void **)
 {
-    (void)state;
     struct rf_member_table *table = nullptr;
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32), &table, nullptr),
                      0);
@@ -410,9 +406,8 @@ static void an_excessive_weight_is_refused_where_the_points_end(void **state)
     rf_member_table_free(table);
 }
 
-static void a_v2_group_is_limited_by_its_layers_and_not_by_the_budget(void **state)
+static void a_v2_group_is_limited_by_its_layers_and_not_by_the_budget(void **)
 {
-    (void)state;
     struct rf_member_table *table = make_member_table();
     rf_member_table_cache_rings(table,
                                 &(struct rf_ring_cache_config){.size_max = 1, .wake_fd = -1});
@@ -434,9 +429,8 @@ static void a_v2_group_is_limited_by_its_layers_and_not_by_the_budget(void **sta
     rf_member_table_free(table);
 }
 
-static void the_member_after_the_last_is_refused(void **state)
+static void the_member_after_the_last_is_refused(void **)
 {
-    (void)state;
     struct rf_member_table *table = make_member_table();
     struct rf_error err = {};
     put_many(table, "web", 0, RF_MEMBERS_MAX, 1, RF_MEMBER_LEFT);
@@ -451,15 +445,14 @@ static void the_member_after_the_last_is_refused(void **state)
     rf_member_table_free(table);
 }
 
-static void the_group_after_the_last_is_refused(void **state)
+static void the_group_after_the_last_is_refused(void **)
 {
-    (void)state;
     struct rf_member_table *table = make_member_table();
     struct rf_catalog *catalog = nullptr;
     struct rf_error err = {};
     for (uint32_t i = 0; i < RF_GROUPS_MAX; i++) {
         char name[16];
-        (void)snprintf(name, sizeof(name), "g%u", i);
+        snprintf(name, sizeof(name), "g%u", i);
         put_many(table, name, i, 1, 1, RF_MEMBER_LEFT);
     }
     assert_int_equal(put(table, "more", "x", 1, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
@@ -474,7 +467,7 @@ static void the_group_after_the_last_is_refused(void **state)
     assert_int_equal(put(table, "still", "x", 1, RF_MEMBER_ALIVE, nullptr), RF_ELIMIT);
     for (uint32_t i = 0; i < RF_GROUPS_MAX; i += 2) { /* many groups end at once */
         char name[16];
-        (void)snprintf(name, sizeof(name), "g%u", i);
+        snprintf(name, sizeof(name), "g%u", i);
         assert_int_equal(rf_member_table_remove(table, name, name + 1), 1);
     }
     assert_int_equal(rf_member_table_commit(table, &catalog, nullptr), 0);

@@ -24,7 +24,7 @@ static void put_again(struct rf_member_table *table, const char *group, uint32_t
                       uint32_t replicas, const char *addr)
 {
     char id[16];
-    (void)snprintf(id, sizeof(id), "%u", id_number);
+    snprintf(id, sizeof(id), "%u", id_number);
     const struct rf_member member = {.id = id,
                                      .group = group,
                                      .addr = addr,
@@ -80,7 +80,7 @@ static uint64_t run_scenario(void)
     }
     for (uint32_t i = 0; i < 150; i++) {
         char group[16];
-        (void)snprintf(group, sizeof(group), "g%u", i % 20);
+        snprintf(group, sizeof(group), "g%u", i % 20);
         put_again(table, group, i, 1 + i % 3, "h:1");
     }
     uint64_t versions_count = 0;
@@ -101,9 +101,8 @@ static uint64_t run_scenario(void)
     return digest;
 }
 
-static void any_allocation_may_fail_and_the_change_is_only_later(void **state)
+static void any_allocation_may_fail_and_the_change_is_only_later(void **)
 {
-    (void)state;
     failing_alloc_in = 0;
     const uint64_t digest = run_scenario();
     size_t count = 0;
@@ -135,9 +134,8 @@ static const struct rf_group *group_in(const struct rf_catalog *catalog, const c
     return rf_catalog_group(catalog, name, strlen(name));
 }
 
-static void a_group_without_memory_does_not_keep_others_from_changing(void **state)
+static void a_group_without_memory_does_not_keep_others_from_changing(void **)
 {
-    (void)state;
     struct rf_member_table *table = nullptr;
     struct rf_catalog *catalogs[4] = {nullptr};
     struct rf_error err = {};
@@ -199,9 +197,8 @@ static void a_group_without_memory_does_not_keep_others_from_changing(void **sta
     rf_member_table_free(table);
 }
 
-static void a_reader_without_memory_is_not_registered(void **state)
+static void a_reader_without_memory_is_not_registered(void **)
 {
-    (void)state;
     struct rf_member_table *table = nullptr;
     struct rf_catalog *catalog = nullptr;
     struct rf_publisher publisher;
@@ -222,9 +219,8 @@ static void a_reader_without_memory_is_not_registered(void **state)
     rf_member_table_free(table);
 }
 
-static void a_queue_without_memory_is_not_made(void **state)
+static void a_queue_without_memory_is_not_made(void **)
 {
-    (void)state;
     for (size_t i = 1; i <= 2; i++) {
         struct rf_queue *queue = nullptr;
         failing_alloc_in = i;
@@ -248,9 +244,8 @@ static bool shows(const struct rf_catalog *catalog, const char *name, size_t cou
     return is_shown;
 }
 
-static void a_postponed_group_is_neither_current_nor_denied(void **state)
+static void a_postponed_group_is_neither_current_nor_denied(void **)
 {
-    (void)state;
     bool was_old_overdue = false;
     bool was_new_overdue = false;
     bool has_failed = true;

@@ -64,9 +64,8 @@ static bool commit(struct rf_member_table *table, const char *word, char ring[ME
     return is_panic;
 }
 
-static void the_ring_depends_on_the_members_and_the_threshold_but_not_on_the_past(void **state)
+static void the_ring_depends_on_the_members_and_the_threshold_but_not_on_the_past(void **)
 {
-    (void)state;
     char ring[MEMBERS_MAX + 1];
     for (size_t first = 0; first < CASES_COUNT; first++) {
         for (size_t second = 0; second < CASES_COUNT; second++) {
@@ -85,9 +84,8 @@ static void the_ring_depends_on_the_members_and_the_threshold_but_not_on_the_pas
     }
 }
 
-static void a_new_threshold_applies_to_groups_that_do_not_change(void **state)
+static void a_new_threshold_applies_to_groups_that_do_not_change(void **)
 {
-    (void)state;
     char ring[MEMBERS_MAX + 1];
     struct rf_member_table *table = nullptr;
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);

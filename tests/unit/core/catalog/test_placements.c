@@ -40,9 +40,8 @@ static struct rf_watch_cursor cursor;
 static struct rf_member oracle[IDS]; /* without an id: absent */
 static struct rf_error err;
 
-static int start(void **state)
+static int start(void **)
 {
-    (void)state;
     catalog = nullptr;
     cursor = (struct rf_watch_cursor){};
     memset(oracle, 0, sizeof(oracle));
@@ -52,9 +51,8 @@ static int start(void **state)
     return rf_replica_reader_new(replica, &reader);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     regfast_reader_free(reader);
     rf_replica_free(replica);
     rf_catalog_free(catalog);
@@ -231,9 +229,8 @@ static void assert_vote(const char *winner, size_t spec_conflicts_count)
     assert_copy_agrees(group);
 }
 
-static void most_living_members_decide_and_then_the_smaller_name(void **state)
+static void most_living_members_decide_and_then_the_smaller_name(void **)
 {
-    (void)state;
     assert_int_equal(put("a", nullptr, 0), 1);
     assert_vote("v2", 0);
     assert_int_equal(put("b", "ketama", 0), 1);
@@ -260,9 +257,8 @@ static void most_living_members_decide_and_then_the_smaller_name(void **state)
 }
 
 /* A lease that release 0.6 has stored may have either default as its weight. */
-static void a_default_weight_follows_the_vote_and_no_other_member(void **state)
+static void a_default_weight_follows_the_vote_and_no_other_member(void **)
 {
-    (void)state;
     struct rf_member member = {
         .id = "a", .group = "web", .addr = "a", .weight = 10000, .source = RF_MEMBER_LEASE};
     struct rf_member heavy = member;
@@ -286,9 +282,8 @@ static void a_default_weight_follows_the_vote_and_no_other_member(void **state)
     }
 }
 
-static void members_of_external_sources_have_1000_in_crc32(void **state)
+static void members_of_external_sources_have_1000_in_crc32(void **)
 {
-    (void)state;
     struct rf_member member = {
         .id = "a", .group = "web", .addr = "a", .weight = 1000, .placement = "crc32"};
     for (int source = 0; source < RF_MEMBER_SOURCES_COUNT; source++) {
@@ -300,9 +295,8 @@ static void members_of_external_sources_have_1000_in_crc32(void **state)
     }
 }
 
-static void digest_covers_spec_weight_and_hash_key(void **state)
+static void digest_covers_spec_weight_and_hash_key(void **)
 {
-    (void)state;
     struct rf_member member = {.id = "a",
                                .group = "web",
                                .addr = "10.0.0.1:80",
@@ -319,9 +313,8 @@ static void digest_covers_spec_weight_and_hash_key(void **state)
     assert_int_equal(commit()->digest, 0x998da40769a92f10);
 }
 
-static void light_member_has_no_slot_until_the_heavy_one_goes(void **state)
+static void light_member_has_no_slot_until_the_heavy_one_goes(void **)
 {
-    (void)state;
     assert_int_equal(put("a", "ketama", 1), 1);
     for (int i = 0; i < 2; i++) {
         assert_int_equal(put("b", "ketama", 1000), 1);
@@ -335,19 +328,18 @@ static void light_member_has_no_slot_until_the_heavy_one_goes(void **state)
     }
 }
 
-static void vote_for_a_ring_that_is_too_large_is_refused(void **state)
+static void vote_for_a_ring_that_is_too_large_is_refused(void **)
 {
-    (void)state;
     for (int i = 0; i < 1100; i++) {
         char id[16];
-        (void)snprintf(id, sizeof(id), "%d", i);
+        snprintf(id, sizeof(id), "%d", i);
         assert_int_equal(put(id, nullptr, 400), 1);
     }
     struct rf_member vote = {
         .id = "a", .group = "web", .addr = "a", .weight = 10, .placement = "nginx"};
     for (int i = 0; i < 550; i++) { /* one vote short of a majority */
         char id[16];
-        (void)snprintf(id, sizeof(id), "%d", i);
+        snprintf(id, sizeof(id), "%d", i);
         assert_int_equal(put(id, i < 549 ? "nginx" : "crc32", 400), 1);
     }
     assert_int_equal(rf_member_table_check_put(table, &vote, &err), RF_ELIMIT);
@@ -356,9 +348,8 @@ static void vote_for_a_ring_that_is_too_large_is_refused(void **state)
     assert_int_equal(rf_member_table_check_put(table, &vote, &err), 0);
 }
 
-static void every_vote_counts_however_many_specs_a_group_has(void **state)
+static void every_vote_counts_however_many_specs_a_group_has(void **)
 {
-    (void)state;
     for (size_t i = 0; i < IDS; i++) {
         assert_int_equal(put(ids[i], rules[i], 1), 1);
     }
@@ -368,9 +359,8 @@ static void every_vote_counts_however_many_specs_a_group_has(void **state)
     assert_vote(rules[IDS], IDS);
 }
 
-static void copy_refuses_an_unknown_spec_and_a_new_one_without_all_members(void **state)
+static void copy_refuses_an_unknown_spec_and_a_new_one_without_all_members(void **)
 {
-    (void)state;
     assert_int_equal(put("a", "nginx", 1), 1);
     assert_vote("nginx", 0);
     assert_int_equal(put("b", "nginx", 1), 1);

@@ -41,9 +41,8 @@ static void start(size_t size_max, uint64_t large_points)
     start_with(RF_PLACEMENT_CRC32, size_max, large_points);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rf_catalog_free(catalog);
     rf_member_table_free(table);
     catalog = nullptr;
@@ -121,9 +120,8 @@ static void count_lookups(const struct rf_group *group, size_t count)
     }
 }
 
-static void a_ring_is_built_on_request_without_a_new_version(void **state)
+static void a_ring_is_built_on_request_without_a_new_version(void **)
 {
-    (void)state;
     start(1 << 20, 1 << 20);
     put("web", "a", 1000);
     settle();
@@ -141,9 +139,8 @@ static void a_ring_is_built_on_request_without_a_new_version(void **state)
     assert_int_equal(catalog->rings_size, 0);
 }
 
-static void the_least_recently_used_ring_is_evicted(void **state)
+static void the_least_recently_used_ring_is_evicted(void **)
 {
-    (void)state;
     for (uint64_t large_points = 1; large_points <= 1 << 20; large_points <<= 20) {
         start(1 << 20, large_points);
         put("a", "1", 30000);
@@ -163,9 +160,8 @@ static void the_least_recently_used_ring_is_evicted(void **state)
     }
 }
 
-static void a_new_ring_is_not_evicted_before_its_first_use(void **state)
+static void a_new_ring_is_not_evicted_before_its_first_use(void **)
 {
-    (void)state;
     start(1 << 20, 1 << 20);
     put("a", "1", 60000);
     put("b", "1", 60000);
@@ -180,9 +176,8 @@ static void a_new_ring_is_not_evicted_before_its_first_use(void **state)
     assert_true(group_of("a")->ring == nullptr && group_of("b")->ring != nullptr);
 }
 
-static void lookups_use_the_previous_version_while_a_large_ring_is_rebuilt(void **state)
+static void lookups_use_the_previous_version_while_a_large_ring_is_rebuilt(void **)
 {
-    (void)state;
     start(1 << 20, 100);
     put("web", "a", 100);
     put("db", "a", 1);
@@ -206,9 +201,8 @@ static void lookups_use_the_previous_version_while_a_large_ring_is_rebuilt(void 
     assert_int_equal(rf_ring_members_count(group_of("web")->ring), 3);
 }
 
-static void large_groups_take_turns(void **state)
+static void large_groups_take_turns(void **)
 {
-    (void)state;
     start(1 << 20, 2);
     put("busy", "a", 10);
     put("other", "a", 10);
@@ -232,9 +226,8 @@ static void request_without(const char *name, const char *without)
     rf_group_request_without(catalog, group_of(name), rf_slice_text(without), now_ns);
 }
 
-static void a_request_that_arrives_before_a_job_is_taken_is_answered(void **state)
+static void a_request_that_arrives_before_a_job_is_taken_is_answered(void **)
 {
-    (void)state;
     start(1 << 20, 1 << 20);
     put("web", "a", 10);
     put("web", "b", 10);
@@ -248,9 +241,8 @@ static void a_request_that_arrives_before_a_job_is_taken_is_answered(void **stat
     assert_true(update().is_answered);
 }
 
-static void the_oldest_request_for_a_ring_without_a_member_is_not_starved(void **state)
+static void the_oldest_request_for_a_ring_without_a_member_is_not_starved(void **)
 {
-    (void)state;
     start(1 << 20, 1 << 20);
     for (size_t i = 0; i < 3; i++) {
         put("web", (const char *[]){"a", "b", "old"}[i], 10);
@@ -279,9 +271,8 @@ static void look_up_small_groups(void)
     }
 }
 
-static void small_rings_do_not_keep_the_room_from_a_larger_one(void **state)
+static void small_rings_do_not_keep_the_room_from_a_larger_one(void **)
 {
-    (void)state;
     for (uint64_t large_points = 6000; large_points <= 60000; large_points *= 10) {
         start(100000, large_points);
         for (char name[] = "0"; name[0] < '8'; name[0]++) {
@@ -306,9 +297,8 @@ static void small_rings_do_not_keep_the_room_from_a_larger_one(void **state)
     }
 }
 
-static void the_rings_of_a_single_group_keep_the_budget(void **state)
+static void the_rings_of_a_single_group_keep_the_budget(void **)
 {
-    (void)state;
     start(1 << 20, 1 << 20);
     put("web", "a", 1);
     put("web", "b", 60000);
@@ -324,9 +314,8 @@ static void the_rings_of_a_single_group_keep_the_budget(void **state)
     assert_uint_in_range(catalog->rings_size, 1, 1 << 20);
 }
 
-static void an_old_job_does_not_bring_back_members(void **state)
+static void an_old_job_does_not_bring_back_members(void **)
 {
-    (void)state;
     start(1 << 20, 1);
     put("web", "a", 100);
     settle();
@@ -349,9 +338,8 @@ static void an_old_job_does_not_bring_back_members(void **state)
                      rf_group_member(group_of("web"), rf_slice_text("b")));
 }
 
-static void a_change_is_not_final_while_an_older_version_is_being_built(void **state)
+static void a_change_is_not_final_while_an_older_version_is_being_built(void **)
 {
-    (void)state;
     start(1 << 20, 1);
     put("web", "a", 100);
     settle();
@@ -369,14 +357,13 @@ static void a_change_is_not_final_while_an_older_version_is_being_built(void **s
     assert_int_equal(rf_group_oldest_for_lookups(group_of("web"))->members_count, 2);
 }
 
-static void many_rings_are_evicted_in_the_order_of_their_use(void **state)
+static void many_rings_are_evicted_in_the_order_of_their_use(void **)
 {
-    (void)state;
     constexpr int COUNT = 200;
     char small[COUNT][4];
     start(1 << 20, 1 << 20);
     for (unsigned i = 0; i < COUNT; i++) {
-        (void)snprintf(small[i], sizeof(small[i]), "%u", i);
+        snprintf(small[i], sizeof(small[i]), "%u", i);
         put(small[i], "a", 200);
     }
     put("large", "a", 30000);
@@ -401,9 +388,8 @@ static void many_rings_are_evicted_in_the_order_of_their_use(void **state)
     }
 }
 
-static void an_eviction_frees_little_more_than_it_must(void **state)
+static void an_eviction_frees_little_more_than_it_must(void **)
 {
-    (void)state;
     constexpr int COUNT = 400;
     constexpr int BUDGET = 1 << 20;
     char name[4];
@@ -411,7 +397,7 @@ static void an_eviction_frees_little_more_than_it_must(void **state)
     size_t least_size = BUDGET; /* after an eviction */
     for (unsigned i = 0; i < COUNT; i++) {
         const size_t size = i > 0 ? catalog->rings_size : 0;
-        (void)snprintf(name, sizeof(name), "%u", i);
+        snprintf(name, sizeof(name), "%u", i);
         put(name, "a", 200);
         settle();
         look_up(name);
@@ -580,9 +566,8 @@ static void run_history(enum rf_placement placement, size_t size_max, uint64_t l
     (void)tear_down(nullptr);
 }
 
-static void any_history_ends_as_if_the_members_had_come_at_once(void **state)
+static void any_history_ends_as_if_the_members_had_come_at_once(void **)
 {
-    (void)state;
     for (enum rf_placement placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32;
          placement++) {
         run_history(placement, 1 << 20, 1 << 20);
@@ -621,9 +606,8 @@ static unsigned serve(size_t first_count, size_t second_count, size_t third_coun
     return bits;
 }
 
-static void a_v2_table_exists_only_while_it_pays(void **state)
+static void a_v2_table_exists_only_while_it_pays(void **)
 {
-    (void)state;
     start_v2();
     for (int i = 0; i < 100; i++) {
         assert_int_equal(serve(2000, 2000, 2000), 0);
@@ -635,9 +619,8 @@ static void a_v2_table_exists_only_while_it_pays(void **state)
     assert_int_equal(catalog->rings_size, 0);
 }
 
-static void a_full_budget_keeps_the_v2_tables_that_save_most(void **state)
+static void a_full_budget_keeps_the_v2_tables_that_save_most(void **)
 {
-    (void)state;
     start_v2();
     assert_int_equal(serve(100000, 80000, 100000), 3);
     const uint64_t built_ns = catalog->ring_built_ns;
@@ -659,9 +642,8 @@ static void a_full_budget_keeps_the_v2_tables_that_save_most(void **state)
     assert_non_null(group_of("go")->ring);
 }
 
-static void v2_scans_while_a_slow_reader_keeps_its_table_out_of_date(void **state)
+static void v2_scans_while_a_slow_reader_keeps_its_table_out_of_date(void **)
 {
-    (void)state;
     start_v2();
     assert_int_equal(serve(100000, 0, 0), 1);
     const uint64_t built_ns = catalog->ring_built_ns;
@@ -677,9 +659,8 @@ static void v2_scans_while_a_slow_reader_keeps_its_table_out_of_date(void **stat
     assert_ring_as_built(group_of(names[0]));
 }
 
-static void the_next_v2_ring_does_not_wait_for_shares(void **state)
+static void the_next_v2_ring_does_not_wait_for_shares(void **)
 {
-    (void)state;
     start_v2();
     rf_group_request(group_of(names[0]));
     (void)update();
@@ -702,9 +683,8 @@ static void the_next_v2_ring_does_not_wait_for_shares(void **state)
     assert_true(rf_ring_has_shares(group_of(names[1])->ring));
 }
 
-static void urgent_jobs_do_not_starve_a_build(void **state)
+static void urgent_jobs_do_not_starve_a_build(void **)
 {
-    (void)state;
     start_v2();
     request_without(names[0], "");
     (void)update();
@@ -723,9 +703,8 @@ static void urgent_jobs_do_not_starve_a_build(void **state)
     assert_non_null(rf_group_without(group_of(names[1]), rf_slice_text("")));
 }
 
-static void v2_shares_need_no_table_and_arrive_despite_changes(void **state)
+static void v2_shares_need_no_table_and_arrive_despite_changes(void **)
 {
-    (void)state;
     start_v2();
     rf_group_request(group_of(names[0]));
     (void)update();
@@ -769,9 +748,8 @@ static void commit_round(void)
     rf_catalog_free(commit_and_hold());
 }
 
-static void a_round_defers_whole_groups_beyond_its_budget(void **state)
+static void a_round_defers_whole_groups_beyond_its_budget(void **)
 {
-    (void)state;
     start_with_budget();
     put_in_all("second", 1000);
     for (size_t round = 0; round < 3; round++) {
@@ -788,9 +766,8 @@ static void a_round_defers_whole_groups_beyond_its_budget(void **state)
     }
 }
 
-static void groups_that_always_change_take_turns(void **state)
+static void groups_that_always_change_take_turns(void **)
 {
-    (void)state;
     start_with_budget();
     for (uint32_t round = 0; round < 12; round++) {
         put_in_all("first", 2000 + round);
@@ -806,9 +783,8 @@ static enum rf_cluster_state state_of(const char *name)
     return rf_catalog_state(catalog, group_of(name));
 }
 
-static void only_a_group_that_is_deferred_for_five_seconds_is_stale(void **state)
+static void only_a_group_that_is_deferred_for_five_seconds_is_stale(void **)
 {
-    (void)state;
     for (uint64_t wait_ms = 4999; wait_ms <= 5000; wait_ms++) {
         const bool is_late = wait_ms == 5000;
         start_with_budget();
@@ -868,9 +844,8 @@ static void run_job_for(uint64_t duration_ms)
     publish_after(0);
 }
 
-static void only_a_group_whose_job_is_queued_for_five_seconds_is_stale(void **state)
+static void only_a_group_whose_job_is_queued_for_five_seconds_is_stale(void **)
 {
-    (void)state;
     for (uint64_t wait_ms = 4999; wait_ms <= 5000; wait_ms++) {
         const enum rf_cluster_state late = wait_ms == 5000 ? RF_CLUSTER_STALE : RF_CLUSTER_CURRENT;
         start_with_large_rings();
@@ -895,9 +870,8 @@ static void only_a_group_whose_job_is_queued_for_five_seconds_is_stale(void **st
     }
 }
 
-static void a_group_that_awaits_its_first_ring_is_not_stale(void **state)
+static void a_group_that_awaits_its_first_ring_is_not_stale(void **)
 {
-    (void)state;
     start_with_large_rings();
     put(names[0], "second", 1000);
     put("unused", "first", 1000);
@@ -910,9 +884,8 @@ static void a_group_that_awaits_its_first_ring_is_not_stale(void **state)
     finish(job);
 }
 
-static void a_deferral_and_the_wait_for_a_job_add_up(void **state)
+static void a_deferral_and_the_wait_for_a_job_add_up(void **)
 {
-    (void)state;
     for (uint64_t deferred_ms = 2000; deferred_ms <= 5000; deferred_ms += 3000) {
         start_with_large_rings();
         round_work = 1;
@@ -934,9 +907,8 @@ static void a_deferral_and_the_wait_for_a_job_add_up(void **state)
     }
 }
 
-static void rings_without_a_member_delay_no_change_and_make_no_group_stale(void **state)
+static void rings_without_a_member_delay_no_change_and_make_no_group_stale(void **)
 {
-    (void)state;
     start_with_large_rings();
     request_without(names[0], "first");
     request_without(names[1], "first");
@@ -951,9 +923,8 @@ static void rings_without_a_member_delay_no_change_and_make_no_group_stale(void 
     finish(without);
 }
 
-static void an_overdue_group_catches_up_while_all_keep_changing(void **state)
+static void an_overdue_group_catches_up_while_all_keep_changing(void **)
 {
-    (void)state;
     start_with_budget();
     for (uint32_t round = 0; round < 12; round++) {
         put_in_all("first", 2000 + round);
@@ -970,9 +941,8 @@ static bool is_marked_or_has_two_members(const char *name)
     return group_of(name)->is_overdue || group_of(name)->members_count == 2;
 }
 
-static void a_failure_to_mark_a_group_is_reported_and_retried(void **state)
+static void a_failure_to_mark_a_group_is_reported_and_retried(void **)
 {
-    (void)state;
     bool has_failed = true;
     for (size_t count = 1; has_failed; count++) {
         start_with_budget();
@@ -996,9 +966,8 @@ static void a_failure_to_mark_a_group_is_reported_and_retried(void **state)
     }
 }
 
-static void a_deferred_group_does_not_become_current_with_its_registry(void **state)
+static void a_deferred_group_does_not_become_current_with_its_registry(void **)
 {
-    (void)state;
     for (enum rf_cluster_state from = RF_CLUSTER_ALONE; from <= RF_CLUSTER_UNAVAILABLE; from++) {
         start_with_budget();
         assert_true(rf_member_table_set_freshness(table, rf_freshness_of(from)));
@@ -1016,9 +985,8 @@ static void a_deferred_group_does_not_become_current_with_its_registry(void **st
     }
 }
 
-static void a_deferred_group_stays_current_while_other_groups_improve(void **state)
+static void a_deferred_group_stays_current_while_other_groups_improve(void **)
 {
-    (void)state;
     start_with_budget();
     assert_true(rf_member_table_set_freshness(table, (struct rf_freshness){.current_s = 5}));
     put_in_all("second", 1000);
@@ -1029,9 +997,8 @@ static void a_deferred_group_stays_current_while_other_groups_improve(void **sta
     assert_int_equal(catalog->overdue_count, 0);
 }
 
-static void a_deferred_change_is_awaited_until_its_group_is_overdue(void **state)
+static void a_deferred_change_is_awaited_until_its_group_is_overdue(void **)
 {
-    (void)state;
     start_with_budget();
     put_in_all("second", 1000);
     struct rf_ring_wait shown = {};
@@ -1048,9 +1015,8 @@ static void a_deferred_change_is_awaited_until_its_group_is_overdue(void **state
     assert_true(group_of(names[2])->is_overdue);
 }
 
-static void only_the_changed_members_of_a_deferred_group_are_pending(void **state)
+static void only_the_changed_members_of_a_deferred_group_are_pending(void **)
 {
-    (void)state;
     start_with_budget();
     put(names[1], "changed", 1);
     put(names[1], "removed", 1);
@@ -1072,9 +1038,8 @@ static void only_the_changed_members_of_a_deferred_group_are_pending(void **stat
     }
 }
 
-static void a_deferred_group_is_overdue_only_from_a_failure_until_its_retry(void **state)
+static void a_deferred_group_is_overdue_only_from_a_failure_until_its_retry(void **)
 {
-    (void)state;
     start_with_budget();
     put(names[0], "second", 1000);
     put(names[1], "second", 1000);
@@ -1101,9 +1066,8 @@ static void a_deferred_group_is_overdue_only_from_a_failure_until_its_retry(void
     assert_int_equal(catalog->overdue_count, 0);
 }
 
-static void a_ring_without_a_member_shows_no_deferred_change(void **state)
+static void a_ring_without_a_member_shows_no_deferred_change(void **)
 {
-    (void)state;
     start_with_budget();
     put_in_all("second", 1000);
     request_without(names[2], "first");
@@ -1141,9 +1105,8 @@ static struct rf_ring_job *begin_outdated_build(uint32_t weight)
     return job;
 }
 
-static void a_deferred_change_does_not_make_a_large_ring_small(void **state)
+static void a_deferred_change_does_not_make_a_large_ring_small(void **)
 {
-    (void)state;
     struct rf_ring_job *job = begin_outdated_build(30000);
     defer_weight(10);
     finish(job);
@@ -1154,18 +1117,16 @@ static void a_deferred_change_does_not_make_a_large_ring_small(void **state)
     assert_int_equal(rf_ring_points_count(group_of(names[1])->ring), 10);
 }
 
-static void a_deferred_change_does_not_make_a_small_ring_large(void **state)
+static void a_deferred_change_does_not_make_a_small_ring_large(void **)
 {
-    (void)state;
     struct rf_ring_job *job = begin_outdated_build(5000);
     defer_weight(30000);
     finish(job);
     assert_false(rf_member_table_is_lagging(table));
 }
 
-static void room_is_made_for_the_version_that_is_built(void **state)
+static void room_is_made_for_the_version_that_is_built(void **)
 {
-    (void)state;
     start(1 << 20, 1 << 20);
     put_in_all("first", 60000);
     settle();
@@ -1182,9 +1143,8 @@ static void room_is_made_for_the_version_that_is_built(void **state)
     assert_uint_in_range(catalog->rings_size, 1, 1 << 20);
 }
 
-static void requested_rings_keep_the_budget(void **state)
+static void requested_rings_keep_the_budget(void **)
 {
-    (void)state;
     start(1 << 20, 1 << 20);
     put_in_all("first", 1000);
     settle();
@@ -1216,9 +1176,8 @@ static struct rf_ring_job *begin_large_patch(void)
     return job;
 }
 
-static void v2_scans_the_new_members_while_a_job_patches_its_table(void **state)
+static void v2_scans_the_new_members_while_a_job_patches_its_table(void **)
 {
-    (void)state;
     struct rf_ring_job *job = begin_large_patch();
     const uint64_t built_ns = catalog->ring_built_ns;
     put(names[0], "late", 1000);
@@ -1233,9 +1192,8 @@ static void v2_scans_the_new_members_while_a_job_patches_its_table(void **state)
     assert_ring_as_built(group_of(names[0]));
 }
 
-static void a_patch_does_not_bring_back_an_evicted_table(void **state)
+static void a_patch_does_not_bring_back_an_evicted_table(void **)
 {
-    (void)state;
     struct rf_ring_job *job = begin_large_patch();
     now_ns += 60 * RF_S;
     (void)update();
@@ -1245,9 +1203,8 @@ static void a_patch_does_not_bring_back_an_evicted_table(void **state)
     assert_int_equal(catalog->rings_size, 0);
 }
 
-static void a_patch_without_memory_drops_the_table(void **state)
+static void a_patch_without_memory_drops_the_table(void **)
 {
-    (void)state;
     struct rf_ring_job *job = begin_large_patch();
     failing_alloc_in = 1;
     finish(job);
@@ -1256,9 +1213,8 @@ static void a_patch_without_memory_drops_the_table(void **state)
     assert_ring_as_built(group_of(names[0]));
 }
 
-static void a_needed_ring_is_built_beside_a_v2_table_if_both_fit(void **state)
+static void a_needed_ring_is_built_beside_a_v2_table_if_both_fit(void **)
 {
-    (void)state;
     for (uint32_t weight = 30000; weight <= 60000; weight *= 2) {
         start_v2();
         const struct rf_member needs_table = {.id = "a",
@@ -1286,9 +1242,8 @@ static void a_needed_ring_is_built_beside_a_v2_table_if_both_fit(void **state)
 }
 
 /* Each step compares the ring with one that is built from the listed members. */
-static void no_budget_changes_an_owner(void **state)
+static void no_budget_changes_an_owner(void **)
 {
-    (void)state;
     round_work = 1;
     run_history(RF_PLACEMENT_V2, 1 << 20, 1 << 20);
     round_work = 100;
@@ -1298,7 +1253,7 @@ static void no_budget_changes_an_owner(void **state)
 int main(void)
 {
     for (unsigned i = 0; i < IDS; i++) {
-        (void)snprintf(ids[i], sizeof(ids[i]), "%u", i + 1);
+        snprintf(ids[i], sizeof(ids[i]), "%u", i + 1);
     }
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(a_ring_is_built_on_request_without_a_new_version, tear_down),

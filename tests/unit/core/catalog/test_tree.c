@@ -103,9 +103,8 @@ static void check_diff(const struct version *before, const struct version *after
 }
 
 /* The tree fills and empties several times, so that it gains and loses levels. */
-static void every_version_stays_as_it_was(void **state)
+static void every_version_stays_as_it_was(void **)
 {
-    (void)state;
     static struct version now, held[HELD];
     struct rf_random random = {20261226};
     for (uint64_t step = 1; step <= 80000; step++) {
@@ -133,9 +132,8 @@ static void every_version_stays_as_it_was(void **state)
     assert_int_equal(items_count, 0);
 }
 
-static void a_change_touches_the_items_of_one_leaf(void **state)
+static void a_change_touches_the_items_of_one_leaf(void **)
 {
-    (void)state;
     static struct version now;
     for (size_t i = 0; i < KEYS; i++) {
         put(&now, i, 1);
@@ -151,7 +149,7 @@ static void a_change_touches_the_items_of_one_leaf(void **state)
 int main(void)
 {
     for (unsigned i = 0; i < KEYS; i++) {
-        (void)snprintf(keys[i], sizeof(keys[i]), "%05u", i);
+        snprintf(keys[i], sizeof(keys[i]), "%05u", i);
     }
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_version_stays_as_it_was),

@@ -24,9 +24,8 @@ static struct rf_address address_of(const char *ip, uint16_t port)
     return address;
 }
 
-static void addresses_format_as_host_and_port(void **state)
+static void addresses_format_as_host_and_port(void **)
 {
-    (void)state;
     static const struct {
         const char *ip;
         uint16_t port;
@@ -50,9 +49,8 @@ static void addresses_format_as_host_and_port(void **state)
     assert_string_equal(rf_address_format(&excessive, text), "-");
 }
 
-static void mapped_and_plain_ipv4_are_different_values(void **state)
+static void mapped_and_plain_ipv4_are_different_values(void **)
 {
-    (void)state;
     struct rf_address plain = address_of("10.0.0.1", 80);
     const struct rf_address mapped = address_of("::ffff:10.0.0.1", 80);
     struct rf_address other = plain;
@@ -65,9 +63,8 @@ static void mapped_and_plain_ipv4_are_different_values(void **state)
     assert_true(rf_address_equal(&plain, &other));
 }
 
-static void sockaddr_round_trip_keeps_the_address(void **state)
+static void sockaddr_round_trip_keeps_the_address(void **)
 {
-    (void)state;
     static const char *const ips[] = {"10.1.2.3", "::1", "2001:db8::7"};
     for (size_t i = 0; i < sizeof(ips) / sizeof(ips[0]); i++) {
         const struct rf_address address = address_of(ips[i], 7370);
@@ -89,9 +86,8 @@ static void sockaddr_round_trip_keeps_the_address(void **state)
     assert_int_equal(back.ip_size, 0);
 }
 
-static void wildcard_addresses_are_recognized_in_both_forms(void **state)
+static void wildcard_addresses_are_recognized_in_both_forms(void **)
 {
-    (void)state;
     static const struct {
         const char *ip;
         bool is_wildcard;
@@ -106,9 +102,8 @@ static void wildcard_addresses_are_recognized_in_both_forms(void **state)
     }
 }
 
-static void host_and_port_are_split(void **state)
+static void host_and_port_are_split(void **)
 {
-    (void)state;
     static const struct {
         const char *text;
         uint16_t default_port;
@@ -133,9 +128,8 @@ static void host_and_port_are_split(void **state)
     }
 }
 
-static void host_and_port_are_formatted_as_they_are_read(void **state)
+static void host_and_port_are_formatted_as_they_are_read(void **)
 {
-    (void)state;
     static const char *const texts[] = {"db.example:80", "10.0.0.1:65535", "[::1]:9800", ":7370"};
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         struct rf_host_port host_port;
@@ -145,9 +139,8 @@ static void host_and_port_are_formatted_as_they_are_read(void **state)
     }
 }
 
-static void a_port_to_bind_may_be_zero_but_not_absent(void **state)
+static void a_port_to_bind_may_be_zero_but_not_absent(void **)
 {
-    (void)state;
     struct rf_host_port host_port;
     assert_int_equal(rf_host_port_parse_bind("127.0.0.1:0", 0, &host_port, nullptr), 0);
     assert_string_equal(host_port.host, "127.0.0.1");
@@ -161,9 +154,8 @@ static void a_port_to_bind_may_be_zero_but_not_absent(void **state)
     assert_string_equal(err.text, "address 'h:': port '': allowed 0..65535");
 }
 
-static void host_and_port_refusals_say_which_part_is_wrong(void **state)
+static void host_and_port_refusals_say_which_part_is_wrong(void **)
 {
-    (void)state;
     static const struct {
         const char *text;
         uint16_t default_port;
@@ -198,9 +190,8 @@ static void host_and_port_refusals_say_which_part_is_wrong(void **state)
     }
 }
 
-static void hosts_up_to_the_longest_dns_name_are_taken(void **state)
+static void hosts_up_to_the_longest_dns_name_are_taken(void **)
 {
-    (void)state;
     char text[RF_HOST_SIZE_MAX + 8];
     struct rf_host_port host_port;
     memset(text, 'h', RF_HOST_SIZE_MAX + 1);
@@ -212,9 +203,8 @@ static void hosts_up_to_the_longest_dns_name_are_taken(void **state)
     assert_int_equal(rf_host_port_parse(text, 0, &host_port, nullptr), -EINVAL);
 }
 
-static void literals_and_the_empty_host_resolve_without_a_resolver(void **state)
+static void literals_and_the_empty_host_resolve_without_a_resolver(void **)
 {
-    (void)state;
     static const struct {
         const char *host;
         const char *text;
@@ -229,9 +219,8 @@ static void literals_and_the_empty_host_resolve_without_a_resolver(void **state)
     }
 }
 
-static void a_host_that_cannot_exist_is_named(void **state)
+static void a_host_that_cannot_exist_is_named(void **)
 {
-    (void)state;
     struct rf_host_port host_port = {.host = "256.256.256.256:1", .port = 80};
     struct rf_address addresses[1];
     struct rf_error err = {};
@@ -250,9 +239,8 @@ static struct rf_address parsed(const char *text)
     return address;
 }
 
-static void address_prefix_is_an_ipv4_address_or_an_ipv6_network(void **state)
+static void address_prefix_is_an_ipv4_address_or_an_ipv6_network(void **)
 {
-    (void)state;
     static const struct {
         const char *a;
         const char *b;

@@ -23,9 +23,8 @@ static const struct {
                {"fooba", "Zm9vYmE="},
                {"foobar", "Zm9vYmFy"}};
 
-static void the_vectors_of_the_rfc_go_both_ways(void **state)
+static void the_vectors_of_the_rfc_go_both_ways(void **)
 {
-    (void)state;
     for (size_t i = 0; i < sizeof(vectors) / sizeof(vectors[0]); i++) {
         char text[16];
         char plain[16];
@@ -38,9 +37,8 @@ static void the_vectors_of_the_rfc_go_both_ways(void **state)
     }
 }
 
-static void every_byte_at_every_offset_survives(void **state)
+static void every_byte_at_every_offset_survives(void **)
 {
-    (void)state;
     for (unsigned byte = 0; byte < 256; byte++) {
         for (size_t size = 1; size <= 6; size++) {
             uint8_t data[6];
@@ -55,9 +53,8 @@ static void every_byte_at_every_offset_survives(void **state)
     }
 }
 
-static void what_is_no_base64_is_refused(void **state)
+static void what_is_no_base64_is_refused(void **)
 {
-    (void)state;
     static const char *const texts[] = {
         "Z",    "Zg",       "Zg=",      "Z===",     "====",         "=Zm9",
         "Zm=v", "Zm9-",     "Zm 9",     "Zm9\n",    "Zg==Zg==",     "Zm9vZm9",
@@ -68,9 +65,8 @@ static void what_is_no_base64_is_refused(void **state)
     }
 }
 
-static void what_does_not_fit_is_not_written(void **state)
+static void what_does_not_fit_is_not_written(void **)
 {
-    (void)state;
     char data[3] = {'x', 'y', 'z'};
     assert_int_equal(rf_base64_decode("Zm9vYmFy", 8, data, 3), -ENOBUFS);
     assert_memory_equal(data, "xyz", 3);
@@ -78,9 +74,8 @@ static void what_does_not_fit_is_not_written(void **state)
     assert_memory_equal(data, "foo", 3);
 }
 
-static void bits_that_padding_leaves_over_do_not_matter(void **state)
+static void bits_that_padding_leaves_over_do_not_matter(void **)
 {
-    (void)state;
     char data[2];
     assert_int_equal(rf_base64_decode("Zh==", 4, data, sizeof(data)), 1);
     assert_int_equal(data[0], 'f');

@@ -61,9 +61,8 @@ static struct rf_member listed(void)
     return view.member;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     now = (struct rf_lease_time){100 * RF_S, 1000 * 1000000};
     memset(&renewals, 0, sizeof(renewals));
     leases = rf_leases_new(&(struct rf_leases_config){.name = "r", .run = 1}, now);
@@ -78,17 +77,15 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rf_leases_free(leases);
     rf_delegation_release(delegation);
     return 0;
 }
 
-static void a_lease_lasts_its_ttl_from_the_last_delegated_renewal(void **state)
+static void a_lease_lasts_its_ttl_from_the_last_delegated_renewal(void **)
 {
-    (void)state;
     for (uint64_t sequence = 2; sequence < 10; sequence++) {
         wait_ms(3000);
         assert_true(renew(sequence));
@@ -100,18 +97,16 @@ static void a_lease_lasts_its_ttl_from_the_last_delegated_renewal(void **state)
     assert_false(renew(10));
 }
 
-static void only_the_next_sequence_number_is_taken(void **state)
+static void only_the_next_sequence_number_is_taken(void **)
 {
-    (void)state;
     assert_false(renew(1) || renew(3));
     assert_true(renew(2) && renew(3));
     assert_int_equal(execute(held, 2), -EEXIST);
     assert_false(renew(4));
 }
 
-static void a_healthy_member_is_listed_as_its_stored_record(void **state)
+static void a_healthy_member_is_listed_as_its_stored_record(void **)
 {
-    (void)state;
     struct rf_lease_view view;
     assert_true(rf_leases_find(leases, "web", "a", &view));
     const struct rf_member *record = rf_record_derive(&view.lease->member, &view.member);
@@ -124,25 +119,18 @@ static void a_healthy_member_is_listed_as_its_stored_record(void **state)
     rf_record_release(record);
 }
 
-static bool is_none(void *context, const char *token, const char *group)
+static bool is_none(void *, const char *, const char *)
 {
-    (void)context;
-    (void)token;
-    (void)group;
     return false;
 }
 
-static bool is_any(void *context, const char *token, const char *group)
+static bool is_any(void *, const char *, const char *)
 {
-    (void)context;
-    (void)token;
-    (void)group;
     return true;
 }
 
-static void a_successor_a_reload_a_revocation_and_a_deletion_recall_it(void **state)
+static void a_successor_a_reload_a_revocation_and_a_deletion_recall_it(void **)
 {
-    (void)state;
     struct rf_lease_request successor = held;
     successor.lease.member.instance++;
     assert_int_equal(execute(successor, 1), 0);
@@ -164,9 +152,8 @@ static void a_successor_a_reload_a_revocation_and_a_deletion_recall_it(void **st
     assert_false(renew(5));
 }
 
-static void a_crash_counts_only_with_the_last_sequence_number(void **state)
+static void a_crash_counts_only_with_the_last_sequence_number(void **)
 {
-    (void)state;
     assert_true(renew(2) && renew(3));
     held.sequence = 2;
     rf_leases_refused(leases, &held);
@@ -177,9 +164,8 @@ static void a_crash_counts_only_with_the_last_sequence_number(void **state)
     assert_int_equal(execute(held, 3), -EEXIST);
 }
 
-static void it_needs_a_majority_and_a_table_that_runs(void **state)
+static void it_needs_a_majority_and_a_table_that_runs(void **)
 {
-    (void)state;
     now.now_ns += RF_S;
     assert_false(renew(2));
     rf_leases_tick(leases, now);
@@ -196,9 +182,8 @@ static void refuse_for(int seconds)
     }
 }
 
-static void a_lease_outlasts_refused_renewals_by_its_ttl(void **state)
+static void a_lease_outlasts_refused_renewals_by_its_ttl(void **)
 {
-    (void)state;
     refuse_for(100);
     wait_ms(TTL_S * 1000);
     assert_int_equal(listed().state, RF_MEMBER_ALIVE);
@@ -206,9 +191,8 @@ static void a_lease_outlasts_refused_renewals_by_its_ttl(void **state)
     assert_int_equal(listed().reason, RF_REASON_EXPIRED);
 }
 
-static void refusals_keep_a_lease_for_15_minutes_at_most(void **state)
+static void refusals_keep_a_lease_for_15_minutes_at_most(void **)
 {
-    (void)state;
     refuse_for(14 * 60);
     assert_int_equal(listed().state, RF_MEMBER_ALIVE);
     refuse_for(100);
@@ -224,9 +208,8 @@ static void *renew_until_recalled(void *ret_sequence)
     return nullptr;
 }
 
-static void a_recall_sees_every_renewal_that_succeeded(void **state)
+static void a_recall_sees_every_renewal_that_succeeded(void **)
 {
-    (void)state;
     uint64_t sequence = 1;
     for (int i = 0; i < 50; i++) {
         const uint64_t first = sequence;
@@ -246,7 +229,7 @@ static void put_many(const char *token, int count)
 {
     for (int i = 0; i < count; i++) {
         char id[32];
-        (void)snprintf(id, sizeof(id), "%s-%d", token, i);
+        snprintf(id, sizeof(id), "%s-%d", token, i);
         struct rf_lease_request request = held;
         request.lease.member.id = id;
         request.lease.token = token;
@@ -254,17 +237,15 @@ static void put_many(const char *token, int count)
     }
 }
 
-static bool is_leaked(void *context, const char *token, const char *group)
+static bool is_leaked(void *context, const char *token, const char *)
 {
-    (void)group;
     size_t *visits_count = context;
     ++*visits_count;
     return strcmp(token, "leaked") == 0;
 }
 
-static void a_revocation_takes_short_slices_and_misses_nothing_while_the_table_grows(void **state)
+static void a_revocation_takes_short_slices_and_misses_nothing_while_the_table_grows(void **)
 {
-    (void)state;
     constexpr int COUNT = 3 * RF_REVOKE_SLICE_COUNT;
     put_many("leaked", COUNT);
     size_t cursor = 0;

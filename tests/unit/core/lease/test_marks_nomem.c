@@ -97,9 +97,8 @@ static void wait_s(uint64_t seconds)
     (void)exchange();
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     now = (struct rf_lease_time){RF_S, 1000 * 1000000};
     is_present = false;
     memset(streams, -1, sizeof(streams));
@@ -117,9 +116,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     for (int i = 0; i < COUNT; i++) {
         rf_leases_free(registries[i]);
     }
@@ -148,9 +146,8 @@ static const char *views(const char *id)
     return text;
 }
 
-static void a_mark_expires_seven_days_after_its_member_was_last_seen(void **state)
+static void a_mark_expires_seven_days_after_its_member_was_last_seen(void **)
 {
-    (void)state;
     assert_int_equal(set(0, "x", true, nullptr), 0);
     is_present = true;
     for (int day = 0; day < 30; day++) {
@@ -165,9 +162,8 @@ static void a_mark_expires_seven_days_after_its_member_was_last_seen(void **stat
     assert_string_equal(views("x"), "---");
 }
 
-static void a_registry_that_is_cut_off_lets_no_mark_expire(void **state)
+static void a_registry_that_is_cut_off_lets_no_mark_expire(void **)
 {
-    (void)state;
     assert_int_equal(set(0, "x", true, nullptr), 0);
     (void)exchange();
     set_link(0, 2, false);
@@ -183,9 +179,8 @@ static void a_registry_that_is_cut_off_lets_no_mark_expire(void **state)
     assert_string_equal(views("x"), "ddd");
 }
 
-static void a_write_is_confirmed_only_when_a_peer_has_the_mark(void **state)
+static void a_write_is_confirmed_only_when_a_peer_has_the_mark(void **)
 {
-    (void)state;
     tick(1);
     (void)exchange();
     uint64_t version;
@@ -198,9 +193,8 @@ static void a_write_is_confirmed_only_when_a_peer_has_the_mark(void **state)
     assert_string_equal(views("x"), "ddd");
 }
 
-static void random_commands_and_partitions_converge(void **state)
+static void random_commands_and_partitions_converge(void **)
 {
-    (void)state;
     static const char *const ids[] = {"w", "x", "y", "z"};
     uint64_t random = 1;
     for (int round = 0; round < 300; round++) {
@@ -234,16 +228,15 @@ static void random_commands_and_partitions_converge(void **state)
     }
 }
 
-static void marks_and_tombstones_are_limited_and_not_sent_twice(void **state)
+static void marks_and_tombstones_are_limited_and_not_sent_twice(void **)
 {
-    (void)state;
     char id[16];
     for (int i = 0; i <= RF_MARK_TOMBSTONES_MAX; i++) {
-        (void)snprintf(id, sizeof(id), "old-%d", i);
+        snprintf(id, sizeof(id), "old-%d", i);
         assert_int_equal(set(0, id, false, nullptr), 0);
     }
     for (int i = 0; i <= RF_MARKS_UNSHARED_MAX; i++) {
-        (void)snprintf(id, sizeof(id), "%d", i);
+        snprintf(id, sizeof(id), "%d", i);
         assert_int_equal(set(0, id, true, nullptr), i < RF_MARKS_UNSHARED_MAX ? 0 : RF_ELIMIT);
     }
     (void)exchange();
@@ -263,9 +256,8 @@ static int pin(int at, const char *group, uint64_t position, const char *id)
     return rf_leases_set_mark(registries[at], &mark, true, &(uint64_t){}, nullptr);
 }
 
-static void the_kinds_of_one_member_are_separate_and_conflicts_converge(void **state)
+static void the_kinds_of_one_member_are_separate_and_conflicts_converge(void **)
 {
-    (void)state;
     struct rf_mark weight = {.kind = RF_MARK_WEIGHT, .group = "web", .id = "x"};
     assert_int_equal(set(0, "x", true, nullptr), 0);
     (void)exchange();
@@ -286,12 +278,11 @@ static void the_kinds_of_one_member_are_separate_and_conflicts_converge(void **s
     }
 }
 
-static void pins_are_limited_in_each_group_and_leave_room_for_drains(void **state)
+static void pins_are_limited_in_each_group_and_leave_room_for_drains(void **)
 {
-    (void)state;
     char group[16];
     for (int i = 0; i < RF_MARKS_MAX; i++) {
-        (void)snprintf(group, sizeof(group), "%d", i < RF_MARKS_UNSHARED_MAX ? i / RF_PINS_MAX : i);
+        snprintf(group, sizeof(group), "%d", i < RF_MARKS_UNSHARED_MAX ? i / RF_PINS_MAX : i);
         assert_int_equal(pin(0, group, (uint64_t)i, "x"), 0);
         if (i == RF_PINS_MAX - 1) {
             assert_int_equal(pin(0, group, RF_PINS_MAX, "x"), RF_ELIMIT);
@@ -302,9 +293,8 @@ static void pins_are_limited_in_each_group_and_leave_room_for_drains(void **stat
     assert_int_equal(set(0, "x", true, nullptr), 0);
 }
 
-static void the_last_places_are_for_other_groups_and_listed_members(void **state)
+static void the_last_places_are_for_other_groups_and_listed_members(void **)
 {
-    (void)state;
     for (int kind = 0; kind < RF_MARK_KINDS_COUNT; kind++) {
         const struct rf_mark mark = {.kind = kind, .group = "web", .id = "x"};
         assert_int_equal(rf_lease_check_new_mark(&mark, false, 8999, 0, nullptr), 0);
@@ -316,9 +306,8 @@ static void the_last_places_are_for_other_groups_and_listed_members(void **state
     }
 }
 
-static void a_failed_allocation_changes_nothing(void **state)
+static void a_failed_allocation_changes_nothing(void **)
 {
-    (void)state;
     assert_int_equal(set(0, "x", true, "first"), 0);
     failing_alloc_in = 1;
     const int code = set(0, "x", false, nullptr);

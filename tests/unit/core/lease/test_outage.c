@@ -37,19 +37,15 @@ static void wait_s(struct rf_leases *leases, int seconds)
     }
 }
 
-static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_error *err)
+static int admit(void *, struct rf_lease *, bool, struct rf_error *)
 {
-    (void)context;
-    (void)lease;
-    (void)is_new;
-    (void)err;
     return 0;
 }
 
 static void put(struct rf_leases *leases, int host, int port)
 {
     char addr[32];
-    (void)snprintf(addr, sizeof(addr), "10.0.0.%d:%d", host, port);
+    snprintf(addr, sizeof(addr), "10.0.0.%d:%d", host, port);
     const struct rf_lease_request request = {
         .lease.member = {.group = "web", .id = addr, .addr = addr, .ttl_s = TTL_S, .instance = 1}};
     struct rf_lease_result result;
@@ -74,9 +70,8 @@ static struct rf_leases *registry_with_hosts(int hosts_count)
     return leases;
 }
 
-static void late_members_are_not_scanned_at_each_tick(void **state)
+static void late_members_are_not_scanned_at_each_tick(void **)
 {
-    (void)state;
     for (int hosts_count = 1; hosts_count <= RF_LEASE_SILENT_HOSTS_MIN; hosts_count++) {
         struct rf_leases *leases = registry_with_hosts(hosts_count);
         examined_count = 0;
@@ -93,9 +88,8 @@ static void late_members_are_not_scanned_at_each_tick(void **state)
     }
 }
 
-static void a_host_that_is_late_after_the_others_starts_a_hold(void **state)
+static void a_host_that_is_late_after_the_others_starts_a_hold(void **)
 {
-    (void)state;
     struct rf_leases *leases = registry_with_hosts(2);
     wait_s(leases, 10);
     put(leases, 3, 1);
@@ -104,9 +98,8 @@ static void a_host_that_is_late_after_the_others_starts_a_hold(void **state)
     rf_leases_free(leases);
 }
 
-static void a_hold_ends_when_the_third_host_renews(void **state)
+static void a_hold_ends_when_the_third_host_renews(void **)
 {
-    (void)state;
     struct rf_leases *leases = registry_with_hosts(3);
     wait_s(leases, TTL_S + 5);
     assert_int_equal(rf_leases_status(leases).holds_count, 1);

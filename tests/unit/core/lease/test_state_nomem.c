@@ -40,10 +40,8 @@ static void wait_s(struct rf_leases *leases, int seconds)
     }
 }
 
-static int admit_light(void *context, struct rf_lease *lease, bool is_new, struct rf_error *why)
+static int admit_light(void *, struct rf_lease *lease, bool, struct rf_error *why)
 {
-    (void)context;
-    (void)is_new;
     return lease->member.weight > RF_REPLICAS_DEFAULT ? rf_error_set(why, RF_ELIMIT, "too heavy")
                                                       : 0;
 }
@@ -91,9 +89,8 @@ static void refuse(struct rf_leases *leases, uint64_t instance, uint32_t grace_s
     rf_leases_refused(leases, &request);
 }
 
-static void each_end_of_a_lease_has_its_reason(void **state)
+static void each_end_of_a_lease_has_its_reason(void **)
 {
-    (void)state;
     struct rf_leases *leases = registry("r", 1);
     assert_int_equal(PUT(leases, .lease.member.instance = 1), 0);
     const uint64_t since_ms = view_of(leases).member.since_ms;
@@ -120,9 +117,8 @@ static void each_end_of_a_lease_has_its_reason(void **state)
     rf_leases_free(leases);
 }
 
-static void a_renewal_voids_a_refusal_and_its_grace(void **state)
+static void a_renewal_voids_a_refusal_and_its_grace(void **)
 {
-    (void)state;
     struct rf_leases *leases = registry("r", 1);
     assert_int_equal(PUT(leases, .lease.member.instance = 1, .sequence = 2), 0);
     refuse(leases, 1, 0, 1);
@@ -137,16 +133,15 @@ static void a_renewal_voids_a_refusal_and_its_grace(void **state)
     rf_leases_free(leases);
 }
 
-static void a_refused_write_changes_nothing_and_names_its_limit(void **state)
+static void a_refused_write_changes_nothing_and_names_its_limit(void **)
 {
-    (void)state;
     struct rf_leases *leases = registry("r", 1);
     for (uint64_t i = 1; i <= RF_LEASES_MEMBER_RECORDS_MAX; i++) {
         assert_int_equal(PUT(leases, .lease.member.instance = i), 0);
     }
     for (int i = 0; i < RF_LEASES_TOMBSTONES_MAX; i++) {
         char id[16];
-        (void)snprintf(id, sizeof(id), "m%d", i);
+        snprintf(id, sizeof(id), "m%d", i);
         assert_int_equal(DELETE(leases, .lease.member.id = id), 0);
     }
     (void)take_changes(leases);
@@ -180,9 +175,8 @@ static void connect_pair(struct rf_leases *a, struct rf_leases *b)
 }
 
 /* Its peer thread can accept a connection before its reconciler has read gossip. */
-static void a_peer_that_is_still_starting_costs_no_majority(void **state)
+static void a_peer_that_is_still_starting_costs_no_majority(void **)
 {
-    (void)state;
     struct rf_leases *a = registry("a", 1);
     struct rf_leases *b = rf_leases_new(&(struct rf_leases_config){.name = "b", .run = 2}, now);
     connect_pair(a, b);
@@ -196,9 +190,8 @@ static void a_peer_that_is_still_starting_costs_no_majority(void **state)
     rf_leases_free(b);
 }
 
-static void a_failed_allocation_loses_nothing(void **state)
+static void a_failed_allocation_loses_nothing(void **)
 {
-    (void)state;
     for (size_t number = 1;; number++) {
         struct rf_leases *a = registry("a", 1);
         struct rf_leases *b = registry("b", 2);
@@ -227,9 +220,8 @@ static void a_failed_allocation_loses_nothing(void **state)
     }
 }
 
-static void what_a_newer_release_adds_is_skipped(void **state)
+static void what_a_newer_release_adds_is_skipped(void **)
 {
-    (void)state;
     struct rf_leases *a = registry("a", 1);
     struct rf_leases *b = registry("b", 2);
     connect_pair(a, b);
@@ -260,9 +252,8 @@ static void what_a_newer_release_adds_is_skipped(void **state)
     rf_leases_free(b);
 }
 
-static void a_malformed_message_is_an_error_and_stores_nothing(void **state)
+static void a_malformed_message_is_an_error_and_stores_nothing(void **)
 {
-    (void)state;
     struct rf_leases *a = registry("a", 1);
     struct rf_leases *b = registry("b", 2);
     connect_pair(a, b);
@@ -300,7 +291,7 @@ static void a_malformed_message_is_an_error_and_stores_nothing(void **state)
 static void relay_run(struct rf_leases *to, uint32_t run)
 {
     char name[16];
-    (void)snprintf(name, sizeof(name), "r%u", run);
+    snprintf(name, sizeof(name), "r%u", run);
     RfPeer__Record record = rf_lease_fields_encode(&(struct rf_lease){
         .member = {.group = "web", .id = name, .instance = 1, .addr = "10.0.0.1:80", .ttl_s = 9}});
     RfPeer__Changes changes = RF_PEER__CHANGES__INIT;
@@ -314,9 +305,8 @@ static void relay_run(struct rf_leases *to, uint32_t run)
     assert_int_equal(rf_leases_receive(to, 0, rf_slice(buffer, size), nullptr), 0);
 }
 
-static void the_newest_runs_are_kept_in_any_order_of_arrival(void **state)
+static void the_newest_runs_are_kept_in_any_order_of_arrival(void **)
 {
-    (void)state;
     constexpr int FIRST = 100;
     constexpr int COUNT = 307;
     static const uint32_t strides[] = {1, COUNT - 1, 101};
@@ -330,7 +320,7 @@ static void the_newest_runs_are_kept_in_any_order_of_arrival(void **state)
         for (uint32_t i = 0; i < COUNT; i++) {
             char id[16];
             struct rf_lease_view view;
-            (void)snprintf(id, sizeof(id), "r%u", FIRST + i);
+            snprintf(id, sizeof(id), "r%u", FIRST + i);
             const bool is_leased = rf_leases_find(a, "web", id, &view) && !view.member.is_kept;
             assert_int_equal(is_leased, i < RF_LEASES_RUNS_MAX);
         }
@@ -359,7 +349,7 @@ static size_t relayed_size(bool loses_a)
     struct rf_leases *c = registry("c", 3);
     char id[16];
     for (int i = 0; i < COUNT; i++) {
-        (void)snprintf(id, sizeof(id), "m%d", i);
+        snprintf(id, sizeof(id), "m%d", i);
         assert_int_equal(PUT(a, .lease.member.id = id), 0);
     }
     connect_pair(a, b);
@@ -388,15 +378,13 @@ static size_t relayed_size(bool loses_a)
     return size;
 }
 
-static void a_table_is_relayed_only_if_its_registry_stops_sending_it(void **state)
+static void a_table_is_relayed_only_if_its_registry_stops_sending_it(void **)
 {
-    (void)state;
     assert_true(relayed_size(false) < relayed_size(true) / 4);
 }
 
-static void a_member_is_listed_even_if_its_host_cannot_be_tracked(void **state)
+static void a_member_is_listed_even_if_its_host_cannot_be_tracked(void **)
 {
-    (void)state;
     const struct rf_leases_config config = {.name = "r", .run = 1, .host_probe_port = 9};
     bool has_failed = true;
     for (size_t number = 1; has_failed; number++) {
@@ -422,9 +410,8 @@ static bool is_current(const struct rf_leases *leases)
            (freshness.resumed_waits >> 9 & 1) != 0;
 }
 
-static void a_single_registry_waits_only_if_a_member_of_a_previous_run_returns(void **state)
+static void a_single_registry_waits_only_if_a_member_of_a_previous_run_returns(void **)
 {
-    (void)state;
     const uint64_t started_ms = UINT64_C(1700000000000);
     const struct {
         uint64_t instance, sequence;

@@ -20,9 +20,8 @@ RF_COUNTERS_STRUCT(fruit_counters, FRUIT_COUNTERS);
 constexpr int FRUIT_COUNT = RF_COUNTERS_COUNT(FRUIT_COUNTERS);
 static RF_COUNTERS_INFO(fruit_info, FRUIT_COUNTERS);
 
-static void sums_run_over_the_threads_in_the_order_of_the_table(void **state)
+static void sums_run_over_the_threads_in_the_order_of_the_table(void **)
 {
-    (void)state;
     struct fruit_counters threads[2];
     uint64_t sums[FRUIT_COUNT] = {};
     memset(threads, 0, sizeof(threads));
@@ -42,9 +41,8 @@ static void sums_run_over_the_threads_in_the_order_of_the_table(void **state)
     assert_int_equal(rf_counter_get(&threads[0].eaten), 5);
 }
 
-static void the_table_makes_rows_in_the_order_of_the_fields(void **state)
+static void the_table_makes_rows_in_the_order_of_the_fields(void **)
 {
-    (void)state;
     assert_int_equal(FRUIT_COUNT, 3);
     assert_string_equal(fruit_info[1].name, "held");
     assert_string_equal(rf_metric_families[fruit_info[1].family].name, "regfast_watches_open");
@@ -54,17 +52,15 @@ static void the_table_makes_rows_in_the_order_of_the_fields(void **state)
     assert_int_equal(offsetof(struct fruit_counters, peeled), 2 * sizeof(struct rf_counter));
 }
 
-static void structs_of_two_threads_share_no_cache_line(void **state)
+static void structs_of_two_threads_share_no_cache_line(void **)
 {
-    (void)state;
     assert_int_equal(sizeof(struct fruit_counters) % 64, 0);
     assert_int_equal(alignof(struct fruit_counters), 64);
     assert_int_equal(alignof(struct rf_server_counters), 64);
 }
 
-static void every_server_counter_says_what_it_counts(void **state)
+static void every_server_counter_says_what_it_counts(void **)
 {
-    (void)state;
     for (int i = 0; i < RF_SERVER_COUNTERS_COUNT; i++) {
         const struct rf_counter_info *info = &rf_server_counters_info[i];
         assert_true(strlen(info->name) > 0 && strlen(rf_metric_families[info->family].help) > 0);
@@ -74,9 +70,8 @@ static void every_server_counter_says_what_it_counts(void **state)
     }
 }
 
-static void only_counters_end_in_total(void **state)
+static void only_counters_end_in_total(void **)
 {
-    (void)state;
     for (int i = 0; i < RF_METRIC_FAMILIES_COUNT; i++) {
         const struct rf_metric_family *family = &rf_metric_families[i];
         assert_int_equal(strcmp(strrchr(family->name, '_'), "_total") == 0,

@@ -70,9 +70,8 @@ static uint64_t sample_small(struct rf_random *random)
     return rf_random_below(random, 256);
 }
 
-static uint64_t sample_constant(struct rf_random *random)
+static uint64_t sample_constant(struct rf_random *)
 {
-    (void)random;
     return 123457;
 }
 
@@ -87,9 +86,8 @@ static const uint32_t quantiles[] = {0,      1,      10000,  100000, 250000, 500
 
 /* ---- tests ---- */
 
-static void a_zeroed_histogram_is_empty(void **state)
+static void a_zeroed_histogram_is_empty(void **)
 {
-    (void)state;
     memset(&histogram, 0, sizeof(histogram));
     assert_int_equal(rf_histogram_count(&histogram), 0);
     assert_int_equal(rf_histogram_min_ns(&histogram), 0);
@@ -100,9 +98,8 @@ static void a_zeroed_histogram_is_empty(void **state)
     }
 }
 
-static void every_bucket_begins_where_the_one_before_ends(void **state)
+static void every_bucket_begins_where_the_one_before_ends(void **)
 {
-    (void)state;
     for (uint32_t i = 0; i < RF_HISTOGRAM_BUCKETS_COUNT; i++) {
         assert_int_equal(rf_histogram_index(low_of(i)), i);
         if (i > 0) {
@@ -114,9 +111,8 @@ static void every_bucket_begins_where_the_one_before_ends(void **state)
     assert_int_equal(rf_histogram_index(RF_HISTOGRAM_VALUE_MAX), RF_HISTOGRAM_BUCKETS_COUNT - 1);
 }
 
-static void quantiles_are_within_the_bound_of_the_sorted_samples(void **state)
+static void quantiles_are_within_the_bound_of_the_sorted_samples(void **)
 {
-    (void)state;
     uint64_t *samples = malloc(SAMPLES * sizeof(samples[0]));
     assert_non_null(samples);
     for (int d = 0; d < DISTRIBUTIONS; d++) {
@@ -150,9 +146,8 @@ static void quantiles_are_within_the_bound_of_the_sorted_samples(void **state)
     free(samples);
 }
 
-static void values_below_256_are_read_back_exactly(void **state)
+static void values_below_256_are_read_back_exactly(void **)
 {
-    (void)state;
     for (uint64_t value = 0; value < 256; value++) {
         rf_histogram_clear(&histogram);
         rf_histogram_record(&histogram, value);
@@ -162,9 +157,8 @@ static void values_below_256_are_read_back_exactly(void **state)
     }
 }
 
-static void a_quantile_never_exceeds_the_maximum(void **state)
+static void a_quantile_never_exceeds_the_maximum(void **)
 {
-    (void)state;
     rf_histogram_clear(&histogram);
     rf_histogram_record(&histogram, 1 << 20); /* the least of a bucket that is 8192 wide */
     assert_int_equal(rf_histogram_quantile_ns(&histogram, 500000), 1 << 20);
@@ -173,9 +167,8 @@ static void a_quantile_never_exceeds_the_maximum(void **state)
     assert_int_equal(rf_histogram_quantile_ns(&histogram, 999900), 1 << 21);
 }
 
-static void a_rank_is_not_lost_to_rounding(void **state)
+static void a_rank_is_not_lost_to_rounding(void **)
 {
-    (void)state;
     /* 1000 values: 999 fast ones and a slow one. The 99.9th is still fast, anything above is not.
      */
     rf_histogram_clear(&histogram);
@@ -185,9 +178,8 @@ static void a_rank_is_not_lost_to_rounding(void **state)
     assert_int_equal(rf_histogram_quantile_ns(&histogram, 999001), 200);
 }
 
-static void counts_near_2_to_the_64_do_not_overflow_a_rank(void **state)
+static void counts_near_2_to_the_64_do_not_overflow_a_rank(void **)
 {
-    (void)state;
     rf_histogram_clear(&histogram);
     rf_histogram_add(&histogram, 10, UINT64_MAX / 4 * 3);
     rf_histogram_add(&histogram, 20, UINT64_MAX / 4);
@@ -196,9 +188,8 @@ static void counts_near_2_to_the_64_do_not_overflow_a_rank(void **state)
     assert_uint_in_range(rf_histogram_mean_ns(&histogram), 12, 13);
 }
 
-static void values_over_the_range_are_counted_and_read_as_the_maximum(void **state)
+static void values_over_the_range_are_counted_and_read_as_the_maximum(void **)
 {
-    (void)state;
     rf_histogram_clear(&histogram);
     rf_histogram_record(&histogram, RF_HISTOGRAM_VALUE_MAX);
     assert_int_equal(rf_counter_get(&histogram.over_range), 0);
@@ -213,9 +204,8 @@ static void values_over_the_range_are_counted_and_read_as_the_maximum(void **sta
                          RF_HISTOGRAM_VALUE_MAX);
 }
 
-static void a_batch_counts_as_so_many_single_ones(void **state)
+static void a_batch_counts_as_so_many_single_ones(void **)
 {
-    (void)state;
     rf_histogram_clear(&histogram);
     rf_histogram_clear(&other);
     rf_histogram_add(&histogram, 5000, 64);
@@ -225,9 +215,8 @@ static void a_batch_counts_as_so_many_single_ones(void **state)
     assert_memory_equal(&histogram, &other, sizeof(histogram));
 }
 
-static void a_merge_equals_the_union(void **state)
+static void a_merge_equals_the_union(void **)
 {
-    (void)state;
     static struct rf_histogram combined;
     for (int d = 0; d < DISTRIBUTIONS; d++) {
         struct rf_random random = {.state = 0xabc + (uint64_t)d};
@@ -247,9 +236,8 @@ static void a_merge_equals_the_union(void **state)
     }
 }
 
-static void merging_an_empty_one_changes_nothing_either_way(void **state)
+static void merging_an_empty_one_changes_nothing_either_way(void **)
 {
-    (void)state;
     static struct rf_histogram empty;
     rf_histogram_clear(&histogram);
     rf_histogram_record(&histogram, 77);
@@ -262,9 +250,8 @@ static void merging_an_empty_one_changes_nothing_either_way(void **state)
     assert_int_equal(rf_histogram_min_ns(&other), 77);
 }
 
-static void a_cleared_one_is_as_new(void **state)
+static void a_cleared_one_is_as_new(void **)
 {
-    (void)state;
     static const struct rf_histogram empty;
     rf_histogram_record(&histogram, 1);
     rf_histogram_record(&histogram, UINT64_MAX);

@@ -37,9 +37,8 @@ static int connect_to_target(void (*prepare)(int fd))
     return code;
 }
 
-static void only_a_listener_counts_as_connected(void **state)
+static void only_a_listener_counts_as_connected(void **)
 {
-    (void)state;
     assert_int_equal(connect_to_target(nullptr), -EAFNOSUPPORT);
     target = (struct rf_address){.ip = {127, 0, 0, 1}};
     const int listener = socket(AF_INET, SOCK_STREAM, 0);

@@ -31,9 +31,8 @@ static void start(struct rf_loop *loop, const char *name)
     rf_clock_sleep(RF_MS); /* so that later progress has a later time */
 }
 
-static void the_slowest_loop_is_the_watched_one_that_has_not_been_woken(void **state)
+static void the_slowest_loop_is_the_watched_one_that_has_not_been_woken(void **)
 {
-    (void)state;
     struct rf_loop unwatched = {.may_block = true};
     struct rf_loop first = {};
     struct rf_loop second = {};
@@ -53,9 +52,8 @@ static void the_slowest_loop_is_the_watched_one_that_has_not_been_woken(void **s
     assert_int_equal(sem_trywait(&iterations), -1); /* one wake-up has caused one iteration */
 }
 
-static void a_timeout_never_ends_before_its_deadline(void **state)
+static void a_timeout_never_ends_before_its_deadline(void **)
 {
-    (void)state;
     assert_int_equal(rf_timeout_ms(4, 5), 0);
     assert_int_equal(rf_timeout_ms(5 + RF_MS, 5), 1);
     assert_int_equal(rf_timeout_ms(6 + RF_MS, 5), 2);

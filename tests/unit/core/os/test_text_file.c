@@ -27,7 +27,7 @@ static const char *read_whole(struct rf_slice bytes)
     const int fd = memfd_create("text", MFD_CLOEXEC);
     assert_int_equal(write(fd, bytes.data, bytes.size), bytes.size);
     char path[32];
-    (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
+    snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
     struct rf_slice contents = {};
     struct rf_error err;
     if (rf_text_file_read(path, SIZE_MAX_FILE, &contents, &err) == 0) {
@@ -55,19 +55,18 @@ static const char *read_lines(struct rf_slice bytes)
     int code;
     while ((code = rf_lines_next(&lines, &err)) == 1) {
         assert_int_equal(strlen(text), lines.size);
-        (void)fprintf(output, "[%s]", text);
+        fprintf(output, "[%s]", text);
     }
     if (code < 0) {
-        (void)fprintf(output, "%zu: %s", lines.number, err.text);
+        fprintf(output, "%zu: %s", lines.number, err.text);
     }
     (void)fclose(output);
     (void)fclose(lines.file);
     return result;
 }
 
-static void line_ends_and_byte_order_marks_are_no_part_of_a_line(void **state)
+static void line_ends_and_byte_order_marks_are_no_part_of_a_line(void **)
 {
-    (void)state;
     const char *const forms[] = {"a\n\n b \n",        "a\n\n b ",           "a\r\n\r\n b \r\n",
                                  "a\r\n\r\n b \r",    "a\r\r\n\n b \r\r\n", BOM "a\n\n b \n",
                                  "a\n\n" BOM " b \n", "a\n\n b \n" BOM};
@@ -79,9 +78,8 @@ static void line_ends_and_byte_order_marks_are_no_part_of_a_line(void **state)
     assert_string_equal(read_whole(rf_slice_text(BOM "\r\n")), "the file is empty");
 }
 
-static void other_bytes_stay(void **state)
+static void other_bytes_stay(void **)
 {
-    (void)state;
     assert_string_equal(read_lines(rf_slice_text("\351" BOM "\t\n")), "[\351" BOM "\t]");
     assert_string_equal(read_whole(rf_slice_text("\351" BOM "\t\n")), "\351" BOM "\t\n");
     assert_string_equal(read_whole(rf_slice_text("a\r b\n")), "a\r b\n");
@@ -91,9 +89,8 @@ static void other_bytes_stay(void **state)
 #define BARE_CR \
     "a line ends with a carriage return (CR) alone. Save the file with LF or CRLF line ends"
 
-static void utf16_and_bare_carriage_returns_are_refused_by_name(void **state)
+static void utf16_and_bare_carriage_returns_are_refused_by_name(void **)
 {
-    (void)state;
     const struct rf_slice utf16 = rf_slice("\377\376a\0\r\0\n\0", 8);
     assert_string_equal(read_whole(utf16), NOT_UTF8);
     assert_string_equal(read_lines(utf16), "1: " NOT_UTF8);
@@ -103,9 +100,8 @@ static void utf16_and_bare_carriage_returns_are_refused_by_name(void **state)
     assert_string_equal(read_lines(longer_than_a_line), "1: " BARE_CR);
 }
 
-static void the_limit_of_a_line_counts_only_its_text(void **state)
+static void the_limit_of_a_line_counts_only_its_text(void **)
 {
-    (void)state;
     assert_string_equal(read_lines(rf_slice_text(BOM "12345678\r\nb\n")), "[12345678][b]");
     assert_string_equal(read_lines(rf_slice_text("123456789\n")), "1: line of more than 8 bytes");
     assert_string_equal(read_lines(rf_slice_text("a\n" BOM "12345678\r\rb\n")),

@@ -101,9 +101,9 @@ static void make_set(struct named_set *set, char *rest)
     struct rf_ring_member members[MEMBERS_MAX];
     size_t count = 0;
     rf_ring_free(set->ring);
-    (void)snprintf(set->text, sizeof(set->text), "%s", rest);
+    snprintf(set->text, sizeof(set->text), "%s", rest);
     rest = set->text;
-    (void)snprintf(set->name, sizeof(set->name), "%s", next_word(&rest));
+    snprintf(set->name, sizeof(set->name), "%s", next_word(&rest));
     enum rf_placement placement = parse_placement(next_word(&rest));
     while (rest != nullptr) {
         char *member = strsep(&rest, " ");
@@ -140,9 +140,8 @@ static void check_owners(const struct named_set *set, char *rest)
     assert_true(at >= 1);
 }
 
-static void placement_gives_the_vectors_of_the_document(void **state)
+static void placement_gives_the_vectors_of_the_document(void **)
 {
-    (void)state;
     FILE *file = fopen(RF_TESTS_DIR "/../docs/reference/placements.md", "re");
     assert_non_null(file);
     struct named_set set = {};
@@ -182,9 +181,8 @@ static void placement_gives_the_vectors_of_the_document(void **state)
     assert_int_equal(counts.owners, 75);
 }
 
-static void placement_is_named_and_parsed(void **state)
+static void placement_is_named_and_parsed(void **)
 {
-    (void)state;
     struct rf_error err = {};
     enum rf_placement placement = RF_PLACEMENT_V2;
     assert_string_equal(rf_placement_name(RF_PLACEMENT_V2), "v2");

@@ -26,9 +26,8 @@ static struct rf_placement_spec spec_of(const char *text)
     return spec;
 }
 
-static void spec_has_one_text_and_sorts_by_it(void **state)
+static void spec_has_one_text_and_sorts_by_it(void **)
 {
-    (void)state;
     static const char *const sorted[] = {"crc32",
                                          "haproxy",
                                          "haproxy:crc32:avalanche",
@@ -54,9 +53,8 @@ static void spec_has_one_text_and_sorts_by_it(void **state)
         rf_placement_spec_compare(spec_of("haproxy:sdbm:avalanche"), spec_of("haproxy")), 0);
 }
 
-static void spec_that_is_wrong_is_refused_in_one_clean_line(void **state)
+static void spec_that_is_wrong_is_refused_in_one_clean_line(void **)
 {
-    (void)state;
     static const char *const wrong[] = {"",
                                         ":",
                                         "v2:",
@@ -80,9 +78,8 @@ static void spec_that_is_wrong_is_refused_in_one_clean_line(void **state)
     }
 }
 
-static void points_are_the_same_one_by_one_for_any_text(void **state)
+static void points_are_the_same_one_by_one_for_any_text(void **)
 {
-    (void)state;
     char longest[RF_NAME_SIZE_MAX + 1] = "";
     memset(longest, '/', RF_NAME_SIZE_MAX);
     const char *const texts[] = {"7", "a:80", ":11211", "unix:", "99999999999999999999", longest};
@@ -105,9 +102,8 @@ static void points_are_the_same_one_by_one_for_any_text(void **state)
 }
 
 /* The chain of points repeats after 2^32 - 1 steps. To walk there would take minutes in all. */
-static void points_of_nginx_begin_anywhere(void **state)
+static void points_of_nginx_begin_anywhere(void **)
 {
-    (void)state;
     static uint64_t points[RF_REPLICAS_MAX];
     uint64_t some[100];
     rf_placement_points(RF_PLACEMENT_NGINX, "a:80", 0, COUNT(points), points);
@@ -129,28 +125,26 @@ static void assert_odd_sizes(const char *spec, uint32_t usual, const char *expec
     uint32_t counts[100];
     char found[512] = "";
     for (unsigned i = 0; i < 100; i++) {
-        (void)snprintf(ids[i], sizeof(ids[i]), "%u", 999 - i);
+        snprintf(ids[i], sizeof(ids[i]), "%u", 999 - i);
         members[i] = (struct rf_weighted_member){ids[i], nullptr, 1, nullptr, nullptr};
         assert_int_equal(
             rf_placement_spec_count_points(spec_of(spec), members, i + 1, counts, nullptr), 0);
         if (usual != 0 ? counts[i] != usual : counts[i] > counts[0]) {
-            (void)snprintf(found + strlen(found), sizeof(found) - strlen(found), " %u", i + 1);
+            snprintf(found + strlen(found), sizeof(found) - strlen(found), " %u", i + 1);
         }
     }
     assert_string_equal(found, expected);
 }
 
-static void counts_are_rounded_as_the_programs_round_them(void **state)
+static void counts_are_rounded_as_the_programs_round_them(void **)
 {
-    (void)state;
     assert_odd_sizes("ketama", 160, " 25 47 50 55 61 71 94 100");
     assert_odd_sizes("ketama:npm", 160, " 7 14 28 49 56 98");
     assert_odd_sizes("ring_hash", 0, " 75 77 91 93 99");
 }
 
-static void counts_take_any_weight_and_leave_out_weight_0(void **state)
+static void counts_take_any_weight_and_leave_out_weight_0(void **)
 {
-    (void)state;
     static const struct rf_weighted_member members[] = {{"a", nullptr, 0, nullptr, nullptr},
                                                         {"b", "x", UINT32_MAX, nullptr, nullptr},
                                                         {"c", "x", UINT32_MAX, nullptr, nullptr},

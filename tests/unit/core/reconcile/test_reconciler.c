@@ -38,7 +38,7 @@ static void keep_line(void *context, enum rf_log_level level, const char *line)
     struct fixture *fixture = context;
     (void)level; /* what is said counts */
     size_t used = strlen(fixture->log);
-    (void)snprintf(fixture->log + used, TRACE_SIZE - used, "%s\n", line);
+    snprintf(fixture->log + used, TRACE_SIZE - used, "%s\n", line);
     fixture->lines_count++;
 }
 
@@ -195,7 +195,7 @@ static void bad_tags_of_a_placement_count_as_absent_and_are_logged_once(void **s
         char wanted[64];
         fixture->log[0] = '\0';
         assert_true(apply_nodes(fixture, 0, RF_SOURCE_UPSERT, &members));
-        (void)snprintf(wanted, sizeof(wanted), "web: a h:1 %s alive; ", row[3]);
+        snprintf(wanted, sizeof(wanted), "web: a h:1 %s alive; ", row[3]);
         assert_string_equal(member_table_text(fixture), wanted);
         assert_int_equal(strstr(fixture->log, row[4]) != nullptr, i % 2 == 0);
     }
@@ -347,9 +347,8 @@ static void see_checked(struct fixture *fixture, const char *id, char kind)
     rf_reconciler_prepare_commit(&fixture->reconciler);
 }
 
-static void unhealthy_members_have_keys_only_without_a_healthy_one_whatever_was_before(void **state)
+static void unhealthy_members_have_keys_only_without_a_healthy_one_whatever_was_before(void **)
 {
-    (void)state;
     static const char *const cases[][3] = {
         {"aa", "alive", "alive"},    {"Aa", "unhealthy", "alive"}, {"aA", "alive", "unhealthy"},
         {"AA", "panic", "panic"},    {"Ad", "panic", "draining"},  {"Al", "unhealthy", "leaving"},
@@ -750,10 +749,8 @@ static void reasons_are_derived_from_changes_unless_the_source_has_them(void **s
 
 static const struct rf_member *hidden_lease;
 
-static const struct rf_member *find_lease(struct rf_source *source, const char *group,
-                                          const char *id)
+static const struct rf_member *find_lease(struct rf_source *, const char *group, const char *id)
 {
-    (void)source;
     assert_string_equal(group, hidden_lease->group);
     assert_string_equal(id, hidden_lease->id);
     return hidden_lease;

@@ -23,8 +23,8 @@ struct fixture {
 static void keep_line(void *context, enum rf_log_level level, const char *line)
 {
     struct fixture *fixture = context;
-    (void)snprintf(fixture->line, sizeof(fixture->line), "%s %s",
-                   level == RF_LOG_WARN ? "warn" : "info", line);
+    snprintf(fixture->line, sizeof(fixture->line), "%s %s", level == RF_LOG_WARN ? "warn" : "info",
+             line);
     fixture->lines_count++;
 }
 
@@ -190,7 +190,7 @@ static void only_the_latest_imported_groups_are_remembered_as_lost(void **state)
     struct fixture *fixture = *state;
     char group[16];
     for (int i = 0; i < RF_METRICS_GROUPS_MAX + 10; i++) {
-        (void)snprintf(group, sizeof(group), "g%d", i);
+        snprintf(group, sizeof(group), "g%d", i);
         struct rf_member member = member_of(group, RF_REASON_REGISTERED);
         member.source = RF_MEMBER_ETCD_IMPORT;
         put(fixture, member);
@@ -208,7 +208,7 @@ static void groups_that_come_and_go_displace_only_one_another(void **state)
     see(fixture, "stays", RF_REASON_CRASHED);
     char group[16];
     for (int i = 0; i < RF_METRICS_GROUPS_MAX + 10; i++) {
-        (void)snprintf(group, sizeof(group), "g%d", i);
+        snprintf(group, sizeof(group), "g%d", i);
         see(fixture, group, RF_REASON_REGISTERED);
         see(fixture, group, RF_REASON_STOPPED);
         remove_group(fixture, group);
@@ -224,11 +224,11 @@ static void groups_without_series_count_together(void **state)
     struct fixture *fixture = *state;
     char group[16];
     for (int i = 0; i < RF_METRICS_GROUPS_MAX + 2; i++) {
-        (void)snprintf(group, sizeof(group), "g%04d", i);
+        snprintf(group, sizeof(group), "g%04d", i);
         see(fixture, group, RF_REASON_REGISTERED);
     }
     for (int i = RF_METRICS_GROUPS_MAX - 1; i < RF_METRICS_GROUPS_MAX + 2; i++) {
-        (void)snprintf(group, sizeof(group), "g%04d", i);
+        snprintf(group, sizeof(group), "g%04d", i);
         see(fixture, group, RF_REASON_CRASHED);
     }
     assert_int_equal(fixture->catalog->exits->count, 1);

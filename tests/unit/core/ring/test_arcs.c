@@ -49,7 +49,7 @@ static void set_make(struct set *set, size_t population, size_t count, uint32_t 
             continue;
         }
         char *id = set->ids[set->count];
-        (void)snprintf(id, ID_SIZE, i % 2 == 0 ? "%zu" : "1%zu", i);
+        snprintf(id, ID_SIZE, i % 2 == 0 ? "%zu" : "1%zu", i);
         set->members[set->count++] =
             (struct rf_ring_member){id, 1 + (uint32_t)rf_random_below(&random_state, replicas_max),
                                     nullptr, nullptr, nullptr};
@@ -73,7 +73,7 @@ static void set_change(const struct set *from, struct set *ret_to)
     }
     if (ret_to->count < MEMBERS_MAX && rf_random_below(&random_state, 2) == 0) {
         char *id = ret_to->ids[ret_to->count];
-        (void)snprintf(id, ID_SIZE, "new");
+        snprintf(id, ID_SIZE, "new");
         ret_to->members[ret_to->count++] =
             (struct rf_ring_member){id, 50, nullptr, nullptr, nullptr};
     }
@@ -211,9 +211,8 @@ static void check_pair(enum rf_placement placement, const struct set *old_set,
 
 /* ---- tests ---- */
 
-static void ring_shares_of_one_member_are_the_circle(void **state)
+static void ring_shares_of_one_member_are_the_circle(void **)
 {
-    (void)state;
     for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         for (uint32_t replicas = 1; replicas <= 100; replicas += 33) {
             struct set set = {
@@ -225,9 +224,8 @@ static void ring_shares_of_one_member_are_the_circle(void **state)
     }
 }
 
-static void ring_shares_sum_up_to_the_circle_and_are_what_moves_to_nobody(void **state)
+static void ring_shares_sum_up_to_the_circle_and_are_what_moves_to_nobody(void **)
 {
-    (void)state;
     for (int turn = 0; turn < TURNS; turn++) {
         enum rf_placement placement = (enum rf_placement)(turn % 2);
         struct set set;
@@ -252,9 +250,8 @@ static void ring_shares_sum_up_to_the_circle_and_are_what_moves_to_nobody(void *
     }
 }
 
-static void ring_diff_of_equal_rings_is_nothing_in_whatever_order_members_came(void **state)
+static void ring_diff_of_equal_rings_is_nothing_in_whatever_order_members_came(void **)
 {
-    (void)state;
     struct set set = {
         .ids = {"a", "b"},
         .members = {{.id = set.ids[0], .replicas = 9}, {.id = set.ids[1], .replicas = 5}},
@@ -276,9 +273,8 @@ static void ring_diff_of_equal_rings_is_nothing_in_whatever_order_members_came(v
     rf_ring_free(b);
 }
 
-static void ring_diff_of_random_changes_is_that_of_the_sorted_arrays(void **state)
+static void ring_diff_of_random_changes_is_that_of_the_sorted_arrays(void **)
 {
-    (void)state;
     static const uint32_t replicas[] = {1, 5, 100};
     for (int turn = 0; turn < TURNS; turn++) {
         struct set old_set;
@@ -296,9 +292,8 @@ static void ring_diff_of_random_changes_is_that_of_the_sorted_arrays(void **stat
 }
 
 /* A change by rf_ring_patch leaves slots and gaps that a new ring has not. */
-static void ring_diff_takes_rings_with_a_past(void **state)
+static void ring_diff_takes_rings_with_a_past(void **)
 {
-    (void)state;
     struct set set;
     set_make(&set, MEMBERS_MAX, MEMBERS_MAX, 100);
     struct rf_ring *ring = build(RF_PLACEMENT_V2, &set);
@@ -331,9 +326,8 @@ static void ring_diff_takes_rings_with_a_past(void **state)
     rf_ring_free(ring);
 }
 
-static void ring_locate_names_the_point_of_the_owner(void **state)
+static void ring_locate_names_the_point_of_the_owner(void **)
 {
-    (void)state;
     for (int turn = 0; turn < TURNS; turn++) {
         enum rf_placement placement = (enum rf_placement)(turn % 2);
         struct set set;
@@ -361,7 +355,7 @@ int main(void)
 {
     const char *text = getenv("RF_TEST_SEED");
     uint64_t seed = text != nullptr ? strtoull(text, nullptr, 0) : 20261125;
-    (void)printf("seed %lu (RF_TEST_SEED)\n", seed);
+    printf("seed %lu (RF_TEST_SEED)\n", seed);
     random_state = (struct rf_random){.state = seed};
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(ring_shares_of_one_member_are_the_circle),

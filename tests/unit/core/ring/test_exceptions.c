@@ -148,9 +148,8 @@ static size_t list_probes(const struct set *set, uint64_t *probes, size_t count)
     return count;
 }
 
-static bool is_odd(struct rf_ring_filter *filter, uint16_t slot)
+static bool is_odd(struct rf_ring_filter *, uint16_t slot)
 {
-    (void)filter;
     return slot % 2 == 1;
 }
 
@@ -238,9 +237,8 @@ static void check_moves(const struct set *before, const struct rf_ring *old_ring
     free(moves);
 }
 
-static void every_form_of_a_ring_has_the_owners_and_moves_of_the_definition(void **state)
+static void every_form_of_a_ring_has_the_owners_and_moves_of_the_definition(void **)
 {
-    (void)state;
     static struct set before, after;
     static const uint32_t sizes[] = {1, 20, 700, 1024, 2100, 4500};
     size_t patches_count = 0;
@@ -292,14 +290,13 @@ static void every_form_of_a_ring_has_the_owners_and_moves_of_the_definition(void
 }
 
 /* The pinned member is alone in the last page, so no other page changes with its pin. */
-static void a_batch_carries_no_owner_over_a_change_of_pins(void **state)
+static void a_batch_carries_no_owner_over_a_change_of_pins(void **)
 {
-    (void)state;
     constexpr int COUNT = 40 * 64 + 1;
     static char names[COUNT][8];
     static struct rf_ring_member members[COUNT];
     for (size_t i = 0; i < COUNT; i++) {
-        (void)snprintf(names[i], sizeof(names[i]), "%zu", i);
+        snprintf(names[i], sizeof(names[i]), "%zu", i);
         members[i] = (struct rf_ring_member){.id = names[i], .replicas = 1024};
     }
     const uint64_t hash = 77;
@@ -322,9 +319,8 @@ static void a_batch_carries_no_owner_over_a_change_of_pins(void **state)
     rf_ring_free(rings[1]);
 }
 
-static void a_set_has_one_spelling_and_never_the_first_point(void **state)
+static void a_set_has_one_spelling_and_never_the_first_point(void **)
 {
-    (void)state;
     char set[RF_DISABLED_SIZE_MAX + 2] = "";
     rf_disabled_toggle(set, 6);
     rf_disabled_toggle(set, 8);

@@ -124,9 +124,8 @@ static void check_history(enum rf_placement placement, size_t texts_count)
     rf_ring_free(ring);
 }
 
-static void every_placement_answers_as_its_full_hashes_after_each_change(void **state)
+static void every_placement_answers_as_its_full_hashes_after_each_change(void **)
 {
-    (void)state;
     for (int placement = 0; placement < RF_PLACEMENTS_COUNT; placement++) {
         check_history((enum rf_placement)placement, POOL);
         check_history((enum rf_placement)placement, 2);
@@ -135,13 +134,12 @@ static void every_placement_answers_as_its_full_hashes_after_each_change(void **
 }
 
 /* The line lies early, so the points cannot wait in the lines while the ring is built. */
-static void a_line_may_have_more_points_than_16_bits_count(void **state)
+static void a_line_may_have_more_points_than_16_bits_count(void **)
 {
-    (void)state;
     char text[16];
     uint64_t pair[2] = {0, UINT64_MAX};
     for (unsigned number = 0; (pair[0] ^ pair[1]) >> 47 != 0 || pair[0] >> 62 != 0; number++) {
-        (void)snprintf(text, sizeof(text), "%u", number);
+        snprintf(text, sizeof(text), "%u", number);
         rf_placement_points(RF_PLACEMENT_RING_HASH, text, 0, 2, pair);
     }
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
@@ -161,9 +159,8 @@ static void a_line_may_have_more_points_than_16_bits_count(void **state)
     rf_ring_free(ring);
 }
 
-static void a_point_takes_12_bytes_as_built_and_13_after_changes(void **state)
+static void a_point_takes_12_bytes_as_built_and_13_after_changes(void **)
 {
-    (void)state;
     constexpr int COUNT = 250;
     for (size_t i = 0; i < COUNT; i++) {
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = 1000};
@@ -179,9 +176,8 @@ static void a_point_takes_12_bytes_as_built_and_13_after_changes(void **state)
     rf_ring_free(ring);
 }
 
-static void a_ring_larger_than_the_caches_changes_like_any_other(void **state)
+static void a_ring_larger_than_the_caches_changes_like_any_other(void **)
 {
-    (void)state;
     constexpr int COUNT = 33;
     for (size_t i = 0; i < COUNT; i++) {
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = 65535};
@@ -196,7 +192,7 @@ static void a_ring_larger_than_the_caches_changes_like_any_other(void **state)
 int main(void)
 {
     for (unsigned i = 0; i < MEMBERS_MAX; i++) {
-        (void)snprintf(ids[i], sizeof(ids[i]), "%u", i + 1);
+        snprintf(ids[i], sizeof(ids[i]), "%u", i + 1);
     }
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_placement_answers_as_its_full_hashes_after_each_change),

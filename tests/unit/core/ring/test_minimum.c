@@ -49,9 +49,8 @@ static struct rf_ring *random_ring(size_t count, unsigned traits)
     memset(disabled, 'e', sizeof(disabled) - 1); /* three of four points */
     for (size_t i = 0; i < count; i++) {
         /* The order of the ids, which breaks ties, differs from that of the slots. */
-        (void)snprintf(texts[i][0], sizeof(texts[i][0]), "%zu", i * 337 % 701);
-        (void)snprintf(texts[i][1], sizeof(texts[i][1]), "%u",
-                       below(traits & TIES ? count : UINT32_MAX));
+        snprintf(texts[i][0], sizeof(texts[i][0]), "%zu", i * 337 % 701);
+        snprintf(texts[i][1], sizeof(texts[i][1]), "%u", below(traits & TIES ? count : UINT32_MAX));
         members[i] = (struct rf_ring_member){texts[i][0], random_points(traits), texts[i][1],
                                              nullptr, nullptr};
         if ((traits & DISABLED) && i % 3 == 0) {
@@ -77,9 +76,8 @@ static uint64_t random_position(const struct rf_ring *ring)
     return anchor + below(3) - 1;
 }
 
-static bool is_even(struct rf_ring_filter *filter, uint16_t slot)
+static bool is_even(struct rf_ring_filter *, uint16_t slot)
 {
-    (void)filter;
     return slot % 2 == 0;
 }
 
@@ -106,9 +104,8 @@ static void compare_forms(struct rf_ring *ring)
     free(subset);
 }
 
-static void all_forms_agree_with_ties_weights_disabled_points_and_free_slots(void **state)
+static void all_forms_agree_with_ties_weights_disabled_points_and_free_slots(void **)
 {
-    (void)state;
     static const size_t counts[] = {2, 3, 8, 9, 64, 100, 256, 257, 513, MEMBERS_MAX};
     for (unsigned traits = 0; traits < COMBINATIONS; traits++) {
         for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++) {
@@ -126,9 +123,8 @@ static void all_forms_agree_with_ties_weights_disabled_points_and_free_slots(voi
 }
 
 /* Otherwise the comparison above could pass by the fallback alone. */
-static void the_minimum_decides_nearly_all_lookups_without_ties_or_disabled_points(void **state)
+static void the_minimum_decides_nearly_all_lookups_without_ties_or_disabled_points(void **)
 {
-    (void)state;
     static const unsigned traits[] = {0, HEAVY, PARTIAL, SPARSE};
     for (size_t i = 0; i < sizeof(traits) / sizeof(traits[0]); i++) {
         struct rf_ring *ring = random_ring(201, traits[i]);

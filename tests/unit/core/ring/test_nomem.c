@@ -24,9 +24,8 @@ static struct rf_ring *build(size_t count)
     return ring;
 }
 
-static void ring_build_without_memory_says_so_and_leaves_nothing(void **state)
+static void ring_build_without_memory_says_so_and_leaves_nothing(void **)
 {
-    (void)state;
     int code = -ENOMEM;
     size_t failures = 0;
     for (; code != 0; failures++) {
@@ -75,18 +74,16 @@ static size_t fail_update(const uint16_t *removed, size_t removed_count,
     return failures;
 }
 
-static void ring_patch_without_memory_says_so_and_leaves_nothing(void **state)
+static void ring_patch_without_memory_says_so_and_leaves_nothing(void **)
 {
-    (void)state;
     static const uint16_t small = 2;
     /* The ring, its page, overlay and pins, two each for the points that go and come, two to work
      * in. */
     assert_uint_in_range(fail_update(&small, 1, &members[4], 1), 10, 11);
 }
 
-static void ring_diff_without_memory_says_so_and_leaves_nothing(void **state)
+static void ring_diff_without_memory_says_so_and_leaves_nothing(void **)
 {
-    (void)state;
     struct rf_ring *before = build(3);
     struct rf_ring *after = build(5);
     size_t failures = 0;

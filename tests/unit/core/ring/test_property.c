@@ -47,7 +47,7 @@ static void set_free(struct set *set)
 
 static void set_add(struct set *set, const char *id, uint32_t replicas)
 {
-    (void)snprintf(set->ids[set->count], ID_SIZE, "%s", id);
+    snprintf(set->ids[set->count], ID_SIZE, "%s", id);
     set->members[set->count] =
         (struct rf_ring_member){.id = set->ids[set->count], .replicas = replicas};
     set->count++;
@@ -60,7 +60,7 @@ static void set_add_random(struct set *set, size_t number, uint32_t replicas_max
     static const char *const suffixes[] = {"", ".example", "", "x"};
     size_t kind = rf_random_below(&random_state, 4);
     char id[ID_SIZE];
-    (void)snprintf(id, sizeof(id), "%s%zu%s", prefixes[kind], number, suffixes[kind]);
+    snprintf(id, sizeof(id), "%s%zu%s", prefixes[kind], number, suffixes[kind]);
     set_add(set, id, 1 + (uint32_t)rf_random_below(&random_state, replicas_max));
 }
 
@@ -186,9 +186,8 @@ static void check_set(enum rf_placement placement, const struct set *set)
 
 /* ---- tests ---- */
 
-static void ring_of_any_random_set_answers_as_the_sorted_array(void **state)
+static void ring_of_any_random_set_answers_as_the_sorted_array(void **)
 {
-    (void)state;
     static const size_t counts[] = {1, 2, 3, 5, 8, 20, 60, 120};
     static const uint32_t replicas[] = {1, 2, 7, 60, 200};
     for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
@@ -206,14 +205,13 @@ static void ring_of_any_random_set_answers_as_the_sorted_array(void **state)
 }
 
 /* 2^32 positions and 16-bit residues: hundreds of lines hold two points of one residue. */
-static void ring_of_a_million_points_answers_as_the_sorted_array(void **state)
+static void ring_of_a_million_points_answers_as_the_sorted_array(void **)
 {
-    (void)state;
     for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         struct set set = set_new(100);
         for (size_t i = 0; i < 100; i++) {
             char id[ID_SIZE];
-            (void)snprintf(id, sizeof(id), "10.0.0.%zu:7370", i);
+            snprintf(id, sizeof(id), "10.0.0.%zu:7370", i);
             set_add(&set, id, 10000);
         }
         struct rf_ring *ring = build((enum rf_placement)placement, &set);
@@ -241,16 +239,15 @@ static void ring_of_a_million_points_answers_as_the_sorted_array(void **state)
 
 /* Ids are searched whose only point is in one 64th of the circle: lines of hundreds of points, and
  * long runs of empty ones. */
-static void ring_of_points_at_one_position_answers_as_the_sorted_array(void **state)
+static void ring_of_points_at_one_position_answers_as_the_sorted_array(void **)
 {
-    (void)state;
     for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         for (uint64_t part = 0; part < 64; part += 21) {
             struct set set = set_new(1000);
             for (size_t number = 0; set.count < 1000; number++) {
                 char id[ID_SIZE];
                 uint64_t point;
-                (void)snprintf(id, sizeof(id), "%zu", number);
+                snprintf(id, sizeof(id), "%zu", number);
                 rf_placement_points((enum rf_placement)placement, id, 0, 1, &point);
                 if (point >> 58 == part) {
                     set_add(&set, id, 1);
@@ -273,9 +270,8 @@ static void shuffle(struct set *set)
 }
 
 /* A few members have nearly all points, so that the others are not met on a walk of any length. */
-static void ring_owners_of_uneven_weights_are_those_of_the_sorted_array(void **state)
+static void ring_owners_of_uneven_weights_are_those_of_the_sorted_array(void **)
 {
-    (void)state;
     for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         for (size_t heavy = 1; heavy <= 4; heavy++) {
             struct set set = set_new(OWNERS_MAX);
@@ -296,9 +292,8 @@ static void ring_owners_of_uneven_weights_are_those_of_the_sorted_array(void **s
     }
 }
 
-static void ring_does_not_depend_on_the_order_of_arrival(void **state)
+static void ring_does_not_depend_on_the_order_of_arrival(void **)
 {
-    (void)state;
     for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         struct set set = set_new(200);
         for (size_t i = 0; i < 200; i++) {
@@ -392,9 +387,8 @@ static void history_check(const struct history *history, struct rf_ring *ring)
     set_free(&set);
 }
 
-static void ring_of_any_history_equals_the_ring_built_at_once(void **state)
+static void ring_of_any_history_equals_the_ring_built_at_once(void **)
 {
-    (void)state;
     for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         struct history history = {.pool = set_new(POOL), .in_count = 1};
         for (size_t i = 0; i < POOL; i++) {
@@ -418,9 +412,8 @@ static void ring_of_any_history_equals_the_ring_built_at_once(void **state)
     }
 }
 
-static void ring_change_moves_keys_only_to_or_from_the_changed_member(void **state)
+static void ring_change_moves_keys_only_to_or_from_the_changed_member(void **)
 {
-    (void)state;
     for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         struct set set = set_new(51);
         for (size_t i = 0; i < 51; i++) {
@@ -461,9 +454,8 @@ static void ring_change_moves_keys_only_to_or_from_the_changed_member(void **sta
 
 /* A share's standard deviation is about its mean / sqrt(replicas): 10 % of slack is five of them.
  * Only v2 promises it: a crc is linear, and ids that differ in one byte get related points. */
-static void ring_shares_are_in_proportion_to_weights(void **state)
+static void ring_shares_are_in_proportion_to_weights(void **)
 {
-    (void)state;
     constexpr int KEYS = 1 << 20;
     constexpr int MEMBERS = 8;
     static const uint32_t weights[MEMBERS] = {2500, 2500, 5000, 5000, 10000, 10000, 20000, 45000};
@@ -471,7 +463,7 @@ static void ring_shares_are_in_proportion_to_weights(void **state)
     size_t weights_sum = 0;
     for (size_t i = 0; i < MEMBERS; i++) {
         char id[ID_SIZE];
-        (void)snprintf(id, sizeof(id), "%zu", i);
+        snprintf(id, sizeof(id), "%zu", i);
         set_add(&set, id, weights[i]);
         weights_sum += weights[i];
     }
@@ -493,7 +485,7 @@ int main(void)
 {
     const char *text = getenv("RF_TEST_SEED");
     uint64_t seed = text != nullptr ? strtoull(text, nullptr, 0) : 20240607;
-    (void)printf("seed %lu (RF_TEST_SEED)\n", seed);
+    printf("seed %lu (RF_TEST_SEED)\n", seed);
     random_state = (struct rf_random){.state = seed};
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(ring_of_any_random_set_answers_as_the_sorted_array),

@@ -36,9 +36,8 @@ static const char *owner(const struct rf_ring *ring, uint64_t hash)
     return rf_ring_member(ring, rf_ring_owner(ring, hash))->id;
 }
 
-static void ring_of_one_point_owns_the_entire_circle(void **state)
+static void ring_of_one_point_owns_the_entire_circle(void **)
 {
-    (void)state;
     static const struct rf_ring_member member = {"only", 1, nullptr, nullptr, nullptr};
     struct rf_ring *ring = build(RF_PLACEMENT_V2, &member, 1);
     uint64_t point;
@@ -56,9 +55,8 @@ static void ring_of_one_point_owns_the_entire_circle(void **state)
     rf_ring_free(ring);
 }
 
-static void ring_owner_wraps_behind_the_last_point(void **state)
+static void ring_owner_wraps_behind_the_last_point(void **)
 {
-    (void)state;
     static const struct rf_ring_member members[] = {{"a", 50, nullptr, nullptr, nullptr},
                                                     {"b", 50, nullptr, nullptr, nullptr},
                                                     {"c", 50, nullptr, nullptr, nullptr}};
@@ -85,9 +83,8 @@ static void ring_owner_wraps_behind_the_last_point(void **state)
     }
 }
 
-static void ring_batch_of_any_size_writes_exactly_its_slots(void **state)
+static void ring_batch_of_any_size_writes_exactly_its_slots(void **)
 {
-    (void)state;
     static const struct rf_ring_member members[] = {{"a", 500, nullptr, nullptr, nullptr},
                                                     {"b", 500, nullptr, nullptr, nullptr},
                                                     {"c", 500, nullptr, nullptr, nullptr}};
@@ -113,9 +110,8 @@ static void ring_batch_of_any_size_writes_exactly_its_slots(void **state)
     rf_ring_free(ring);
 }
 
-static void ring_form_can_be_forced_to_what_the_cpu_has(void **state)
+static void ring_form_can_be_forced_to_what_the_cpu_has(void **)
 {
-    (void)state;
     static const struct rf_ring_member member = {"a", 10, nullptr, nullptr, nullptr};
     struct rf_ring *ring = build(RF_PLACEMENT_V2, &member, 1);
     assert_int_equal(rf_ring_form(ring), rf_ring_form_best());
@@ -161,7 +157,7 @@ static bool forge_id(uint32_t crc, unsigned number, char ret_id[32])
         running = table[entries[i]] ^ (running >> 8);
     }
     text[size + 4] = '\0';
-    (void)snprintf(ret_id, 32, "%s", text + 1);
+    snprintf(ret_id, 32, "%s", text + 1);
     return true;
 }
 
@@ -204,9 +200,8 @@ static void check_ties_at(uint32_t crc)
     rf_ring_free(ring);
 }
 
-static void ring_of_equal_points_gives_them_to_the_smallest_id(void **state)
+static void ring_of_equal_points_gives_them_to_the_smallest_id(void **)
 {
-    (void)state;
     check_ties_at(0);
     check_ties_at(0x12345678);
     check_ties_at(0xffffffff);
@@ -214,9 +209,8 @@ static void ring_of_equal_points_gives_them_to_the_smallest_id(void **state)
 
 /* ---- updates ---- */
 
-static void ring_patch_keeps_slots_and_reuses_free_ones(void **state)
+static void ring_patch_keeps_slots_and_reuses_free_ones(void **)
 {
-    (void)state;
     static const struct rf_ring_member members[] = {{"a", 1000, nullptr, nullptr, nullptr},
                                                     {"b", 50, nullptr, nullptr, nullptr},
                                                     {"c", 1000, nullptr, nullptr, nullptr},
@@ -251,9 +245,8 @@ static void ring_patch_keeps_slots_and_reuses_free_ones(void **state)
     rf_ring_free(next);
 }
 
-static void ring_patch_without_change_is_a_copy(void **state)
+static void ring_patch_without_change_is_a_copy(void **)
 {
-    (void)state;
     static const struct rf_ring_member members[] = {{"a", 100, nullptr, nullptr, nullptr},
                                                     {"b", 100, nullptr, nullptr, nullptr}};
     struct rf_ring *ring = build(RF_PLACEMENT_V2, members, 2);
@@ -266,14 +259,13 @@ static void ring_patch_without_change_is_a_copy(void **state)
 }
 
 /* The ring grows from 300 to 30 000 points and back, one member at a time. */
-static void ring_stays_small_and_right_as_it_grows_and_shrinks(void **state)
+static void ring_stays_small_and_right_as_it_grows_and_shrinks(void **)
 {
-    (void)state;
     constexpr int MEMBERS = 300;
     static char ids[MEMBERS][16];
     struct rf_ring_member members[MEMBERS];
     for (size_t i = 0; i < MEMBERS; i++) {
-        (void)snprintf(ids[i], sizeof(ids[i]), "node-%zu", i);
+        snprintf(ids[i], sizeof(ids[i]), "node-%zu", i);
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = 100};
     }
     struct rf_ring *ring = build(RF_PLACEMENT_V2, members, 3);
@@ -292,9 +284,8 @@ static void ring_stays_small_and_right_as_it_grows_and_shrinks(void **state)
 }
 
 /* Every key of the old version keeps its owner while later ones are made. */
-static void a_patch_shares_the_lines_and_leaves_older_versions_as_they_were(void **state)
+static void a_patch_shares_the_lines_and_leaves_older_versions_as_they_were(void **)
 {
-    (void)state;
     constexpr int KEYS = 20000;
     static const struct rf_ring_member many[] = {{"a", 30000, nullptr, nullptr, nullptr},
                                                  {"b", 30000, nullptr, nullptr, nullptr},
@@ -336,9 +327,8 @@ static void a_patch_shares_the_lines_and_leaves_older_versions_as_they_were(void
 
 /* ---- refusals ---- */
 
-static void ring_refuses_what_is_out_of_range(void **state)
+static void ring_refuses_what_is_out_of_range(void **)
 {
-    (void)state;
     struct rf_ring *ring = nullptr;
     struct rf_error err = {};
     struct rf_ring_member member = {.id = "a", .replicas = 0};
@@ -379,15 +369,14 @@ static void ring_refuses_what_is_out_of_range(void **state)
 }
 
 /* Both changes are less than an eighth of the ring. */
-static void a_patch_changes_a_bounded_number_of_points(void **state)
+static void a_patch_changes_a_bounded_number_of_points(void **)
 {
-    (void)state;
     constexpr int MEMBERS = 48;
     static const uint16_t removed[] = {0, 1, 2, 3, 4};
     static char ids[MEMBERS][16];
     struct rf_ring_member members[MEMBERS];
     for (size_t i = 0; i < MEMBERS; i++) {
-        (void)snprintf(ids[i], sizeof(ids[i]), "m%zu", i);
+        snprintf(ids[i], sizeof(ids[i]), "m%zu", i);
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = RF_REPLICAS_MAX};
     }
     struct rf_ring *ring = nullptr;
@@ -399,9 +388,8 @@ static void a_patch_changes_a_bounded_number_of_points(void **state)
     rf_ring_free(next);
 }
 
-static void ring_refuses_one_id_twice(void **state)
+static void ring_refuses_one_id_twice(void **)
 {
-    (void)state;
     static const struct rf_ring_member members[] = {{"a", 1000, nullptr, nullptr, nullptr},
                                                     {"b", 1000, nullptr, nullptr, nullptr},
                                                     {"a", 3, nullptr, nullptr, nullptr}};
@@ -428,9 +416,8 @@ static void ring_refuses_one_id_twice(void **state)
     rf_ring_free(nullptr);
 }
 
-static void owners_cost_far_less_than_the_ring_whatever_the_weights(void **state)
+static void owners_cost_far_less_than_the_ring_whatever_the_weights(void **)
 {
-    (void)state;
     constexpr int HEAVY = 8;
     constexpr int COUNT = 200;
     static char ids[COUNT][16];

@@ -34,9 +34,8 @@ static const struct rf_token *find(const struct rf_tokens *tokens, const char *t
     return rf_tokens_find(tokens, hash);
 }
 
-static void a_hash_does_not_depend_on_the_tokens_before_it(void **state)
+static void a_hash_does_not_depend_on_the_tokens_before_it(void **)
 {
-    (void)state;
     static const char *const texts[] = {"abc", "abc", "abd", "ab", "abd", "abc", "abcd", "abcd"};
     struct rf_token_hasher *reused = rf_token_hasher_new();
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
@@ -55,9 +54,8 @@ static bool allows(const struct rf_token *token, enum rf_grant grant, const char
     return rf_patterns_match(token->patterns[grant], rf_slice_text(group));
 }
 
-static void a_line_has_its_grants_and_no_others(void **state)
+static void a_line_has_its_grants_and_no_others(void **)
 {
-    (void)state;
     struct rf_tokens *tokens =
         parse("# comment\r\n\r\n  shop\t" ABC " read:web register:shop-* "
               "operate:a points=7 # monitor\r\nall " OTHER " read:* monitor");
@@ -83,9 +81,8 @@ static void a_line_has_its_grants_and_no_others(void **state)
     rf_tokens_free(tokens);
 }
 
-static void the_lines_without_a_hash_are_found_by_no_hash(void **state)
+static void the_lines_without_a_hash_are_found_by_no_hash(void **)
 {
-    (void)state;
     struct rf_tokens *tokens = parse("anonymous read:*\n");
     const struct rf_token *anonymous = rf_tokens_anonymous(tokens);
     assert_ptr_equal(rf_tokens_dns(tokens), anonymous);
@@ -94,9 +91,8 @@ static void the_lines_without_a_hash_are_found_by_no_hash(void **state)
     rf_tokens_free(tokens);
 }
 
-static void an_error_names_the_line_and_never_a_token(void **state)
+static void an_error_names_the_line_and_never_a_token(void **)
 {
-    (void)state;
     static const char *const cases[][2] = {
         {"\n" SECRET " read:*", "line 2: expected a name, not the token itself"},
         {"shop " SECRET, "line 1: expected sha256:"},
@@ -122,9 +118,8 @@ static void an_error_names_the_line_and_never_a_token(void **state)
     }
 }
 
-static void each_of_many_tokens_is_found(void **state)
+static void each_of_many_tokens_is_found(void **)
 {
-    (void)state;
     constexpr int COUNT = 1000;
     static char text[COUNT * 100];
     size_t size = 0;
@@ -140,9 +135,8 @@ static void each_of_many_tokens_is_found(void **state)
     rf_tokens_free(tokens);
 }
 
-static void a_token_file_has_one_token_and_is_not_empty(void **state)
+static void a_token_file_has_one_token_and_is_not_empty(void **)
 {
-    (void)state;
     char path[] = "/tmp/regfast-token-XXXXXX";
     char token[RF_TOKEN_SIZE_MAX + 1];
     assert_int_equal(close(mkstemp(path)), 0);

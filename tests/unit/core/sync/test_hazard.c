@@ -44,9 +44,8 @@ static struct rf_hazard_value *make_value(int number)
     return &value->hazard;
 }
 
-static int start(void **state)
+static int start(void **)
 {
-    (void)state;
     for (int i = 0; i < VALUES; i++) {
         is_freed[i] = false;
     }
@@ -95,9 +94,8 @@ static void run(struct rf_hazard *hazard)
     rf_hazard_leave(a);
 }
 
-static void value_waits_for_readers_that_have_it(void **state)
+static void value_waits_for_readers_that_have_it(void **)
 {
-    (void)state;
     struct rf_hazard hazard;
     rf_hazard_init(&hazard, make_value(0));
     run(&hazard);
@@ -105,9 +103,8 @@ static void value_waits_for_readers_that_have_it(void **state)
     assert_freed(5);
 }
 
-static void value_waits_for_readers_that_fence(void **state)
+static void value_waits_for_readers_that_fence(void **)
 {
-    (void)state;
     struct rf_hazard hazard;
     rf_hazard_init(&hazard, make_value(0));
     rf_hazard_force_fences(&hazard);
@@ -118,9 +115,8 @@ static void value_waits_for_readers_that_fence(void **state)
 }
 
 /* A child has the lines of threads that are not there. */
-static void value_that_no_living_reader_has_is_freed_in_the_end(void **state)
+static void value_that_no_living_reader_has_is_freed_in_the_end(void **)
 {
-    (void)state;
     struct rf_hazard hazard;
     rf_hazard_init(&hazard, make_value(0));
     struct rf_hazard_record *line = rf_hazard_record_acquire(&hazard);
@@ -133,9 +129,8 @@ static void value_that_no_living_reader_has_is_freed_in_the_end(void **state)
 }
 
 /* Who is in a hurry passes by what is unusual, and what readers have to fence for. */
-static void value_that_is_unusual_is_not_for_those_in_a_hurry(void **state)
+static void value_that_is_unusual_is_not_for_those_in_a_hurry(void **)
 {
-    (void)state;
     struct rf_hazard hazard;
     struct rf_hazard_value *seen;
     struct rf_hazard_value *unusual = make_value(1);
@@ -250,15 +245,13 @@ static void forbidden_later(void)
     }
 }
 
-static void readers_fence_where_membarrier_is_forbidden(void **state)
+static void readers_fence_where_membarrier_is_forbidden(void **)
 {
-    (void)state;
     in_child(forbidden_from_the_start);
 }
 
-static void values_seen_without_a_fence_are_kept_when_membarrier_goes_away(void **state)
+static void values_seen_without_a_fence_are_kept_when_membarrier_goes_away(void **)
 {
-    (void)state;
     in_child(forbidden_later);
 }
 
@@ -276,9 +269,8 @@ static void give_inherited(void)
     rf_hazard_fini(&inherited);
 }
 
-static void line_is_given_in_a_child_though_a_thread_of_its_parent_was_in_a_section(void **state)
+static void line_is_given_in_a_child_though_a_thread_of_its_parent_was_in_a_section(void **)
 {
-    (void)state;
     rf_hazard_init(&inherited, make_value(0));
     inherited_line = rf_hazard_record_acquire(&inherited);
     assert_non_null(inherited_line);

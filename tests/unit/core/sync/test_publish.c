@@ -59,9 +59,8 @@ static size_t records_count(const struct rf_publisher *publisher)
     return count;
 }
 
-static void readers_see_the_value_published_last(void **state)
+static void readers_see_the_value_published_last(void **)
 {
-    (void)state;
     struct rf_publisher publisher;
     struct rf_reader reader;
     rf_publisher_init(&publisher, make_value(1, nullptr));
@@ -77,9 +76,8 @@ static void readers_see_the_value_published_last(void **state)
     assert_int_equal(live_count, 0);
 }
 
-static void a_value_without_readers_is_freed_by_the_next_reclaim(void **state)
+static void a_value_without_readers_is_freed_by_the_next_reclaim(void **)
 {
-    (void)state;
     bool freed = false;
     struct rf_publisher publisher;
     rf_publisher_init(&publisher, make_value(1, &freed));
@@ -94,9 +92,8 @@ static void a_value_without_readers_is_freed_by_the_next_reclaim(void **state)
     assert_int_equal(live_count, 0);
 }
 
-static void a_value_is_kept_until_the_last_reader_that_saw_it_leaves(void **state)
+static void a_value_is_kept_until_the_last_reader_that_saw_it_leaves(void **)
 {
-    (void)state;
     bool freed = false;
     struct rf_publisher publisher;
     struct rf_reader a;
@@ -127,9 +124,8 @@ static void a_value_is_kept_until_the_last_reader_that_saw_it_leaves(void **stat
     assert_int_equal(live_count, 0);
 }
 
-static void later_sections_do_not_hold_back_what_was_retired_before_them(void **state)
+static void later_sections_do_not_hold_back_what_was_retired_before_them(void **)
 {
-    (void)state;
     bool freed = false;
     struct rf_publisher publisher;
     struct rf_reader reader;
@@ -147,9 +143,8 @@ static void later_sections_do_not_hold_back_what_was_retired_before_them(void **
     assert_int_equal(live_count, 0);
 }
 
-static void finished_readers_leave_their_record_to_the_next_one(void **state)
+static void finished_readers_leave_their_record_to_the_next_one(void **)
 {
-    (void)state;
     struct rf_publisher publisher;
     struct rf_reader readers[3];
     rf_publisher_init(&publisher, make_value(1, nullptr));
@@ -172,9 +167,8 @@ static void finished_readers_leave_their_record_to_the_next_one(void **state)
     assert_int_equal(live_count, 0);
 }
 
-static void a_publisher_may_end_while_readers_are_registered(void **state)
+static void a_publisher_may_end_while_readers_are_registered(void **)
 {
-    (void)state;
     struct rf_publisher publisher;
     struct rf_reader reader;
     struct rf_reader never = {};
@@ -189,9 +183,8 @@ static void a_publisher_may_end_while_readers_are_registered(void **state)
 }
 
 /* Any interleaving of complete steps: a value is alive exactly as long as it may be seen. */
-static void random_steps_never_free_what_a_reader_holds(void **state)
+static void random_steps_never_free_what_a_reader_holds(void **)
 {
-    (void)state;
     constexpr int READERS = 4;
     constexpr int STEPS = 20000;
     const uint64_t seed = 20261123;
@@ -239,9 +232,8 @@ static void random_steps_never_free_what_a_reader_holds(void **state)
     assert_int_equal(live_count, 0);
 }
 
-static void poisoned_memory_is_overwritten_in_debug_builds(void **state)
+static void poisoned_memory_is_overwritten_in_debug_builds(void **)
 {
-    (void)state;
     unsigned char bytes[100] = {};
     rf_poison(bytes + 10, 80);
     for (int i = 0; i < 100; i++) {

@@ -20,9 +20,8 @@ static struct rf_queue *make_queue(size_t capacity)
     return queue;
 }
 
-static void items_come_out_in_the_order_they_went_in(void **state)
+static void items_come_out_in_the_order_they_went_in(void **)
 {
-    (void)state;
     struct rf_queue *queue = make_queue(8);
     assert_null(rf_queue_pop(queue));
     for (int round = 0; round < 10; round++) {
@@ -37,9 +36,8 @@ static void items_come_out_in_the_order_they_went_in(void **state)
     rf_queue_free(queue);
 }
 
-static void a_full_queue_refuses_until_an_item_is_taken(void **state)
+static void a_full_queue_refuses_until_an_item_is_taken(void **)
 {
-    (void)state;
     struct rf_queue *queue = make_queue(4);
     for (int i = 0; i < 4; i++) {
         assert_true(rf_queue_push(queue, &items[i]));
@@ -56,9 +54,8 @@ static void a_full_queue_refuses_until_an_item_is_taken(void **state)
     rf_queue_free(queue);
 }
 
-static void a_queue_of_one_takes_one(void **state)
+static void a_queue_of_one_takes_one(void **)
 {
-    (void)state;
     struct rf_queue *queue = make_queue(1);
     for (int i = 0; i < 3; i++) {
         assert_true(rf_queue_push(queue, &items[i]));
@@ -69,9 +66,8 @@ static void a_queue_of_one_takes_one(void **state)
     rf_queue_free(queue);
 }
 
-static void capacities_that_are_no_power_of_two_are_refused(void **state)
+static void capacities_that_are_no_power_of_two_are_refused(void **)
 {
-    (void)state;
     static const size_t bad[] = {0, 3, 6, 1000, (size_t)RF_QUEUE_CAPACITY_MAX * 2, SIZE_MAX};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         struct rf_queue *queue = nullptr;
@@ -85,9 +81,8 @@ static void capacities_that_are_no_power_of_two_are_refused(void **state)
     rf_queue_free(nullptr);
 }
 
-static void random_pushes_and_pops_agree_with_two_counters(void **state)
+static void random_pushes_and_pops_agree_with_two_counters(void **)
 {
-    (void)state;
     const uint64_t seed = 4711;
     print_message("seed %llu\n", (unsigned long long)seed);
     struct rf_random random = {seed};

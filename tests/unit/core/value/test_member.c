@@ -16,9 +16,8 @@ static int check_names(const char *id, const char *group, const char *addr, stru
                            err);
 }
 
-static void large_numbers_saturate(void **state)
+static void large_numbers_saturate(void **)
 {
-    (void)state;
     static const struct {
         const char *text;
         uint32_t number;
@@ -37,9 +36,8 @@ static void large_numbers_saturate(void **state)
     }
 }
 
-static void a_number_has_only_digits(void **state)
+static void a_number_has_only_digits(void **)
 {
-    (void)state;
     static const char *const texts[] = {"",   "-1", "+1",   "abc", "1e3", "1.5",
                                         " 1", "1 ", "0x10", "1\n", "٣"};
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
@@ -49,9 +47,8 @@ static void a_number_has_only_digits(void **state)
     }
 }
 
-static void a_copy_is_equal_until_any_field_changes(void **state)
+static void a_copy_is_equal_until_any_field_changes(void **)
 {
-    (void)state;
     struct rf_member member = {};
     RF_FIELD_EACH(field, rf_member_fields, 0) {
         rf_field_is_string(field) ? rf_field_set_text(field, &member, field->name)
@@ -74,9 +71,8 @@ static void a_copy_is_equal_until_any_field_changes(void **state)
     }
 }
 
-static void names_are_refused_when_absent_empty_too_long_or_with_control_characters(void **state)
+static void names_are_refused_when_absent_empty_too_long_or_with_control_characters(void **)
 {
-    (void)state;
     char longest[RF_NAME_SIZE_MAX + 1];
     char longer[RF_NAME_SIZE_MAX + 2];
     memset(longest, 'x', sizeof(longest));
@@ -99,9 +95,8 @@ static void names_are_refused_when_absent_empty_too_long_or_with_control_charact
     assert_int_equal(check_names(nullptr, "web", "h:1", nullptr), -EINVAL);
 }
 
-static void refusals_name_the_member_the_field_and_what_is_allowed(void **state)
+static void refusals_name_the_member_the_field_and_what_is_allowed(void **)
 {
-    (void)state;
     struct rf_member member = {.id = "a\nb", .group = "g", .addr = "h:1", .weight = 1};
     struct rf_error err = {};
     assert_int_equal(rf_member_check(&member, &err), -EINVAL);
@@ -122,9 +117,8 @@ static void refusals_name_the_member_the_field_and_what_is_allowed(void **state)
     assert_int_equal(rf_member_check(&member, nullptr), 0);
 }
 
-static void state_and_health_decide_who_is_in_the_ring(void **state)
+static void state_and_health_decide_who_is_in_the_ring(void **)
 {
-    (void)state;
     static const char *const names[] = {"alive", "leaving", "left", "failed", "draining"};
     for (int i = 0; i < RF_MEMBER_STATES_COUNT; i++) {
         struct rf_member member = {

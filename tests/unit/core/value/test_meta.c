@@ -27,9 +27,8 @@ static const char *build(const char *first, const char *second)
     return meta;
 }
 
-static void invalid_pairs_are_named(void **state)
+static void invalid_pairs_are_named(void **)
 {
-    (void)state;
     assert_string_equal(build("a=1", "b"), "meta 'b': expected KEY=VALUE");
     assert_string_equal(build("a=1", "=2"), "meta: the key of the value '2' is empty");
     assert_string_equal(build("a=1", "a=1"), "meta: key 'a' is given twice");
@@ -38,9 +37,8 @@ static void invalid_pairs_are_named(void **state)
     assert_non_null(strstr(build("a=1", "b=\xc3"), "expected UTF-8"));
 }
 
-static void only_canonical_strings_are_valid(void **state)
+static void only_canonical_strings_are_valid(void **)
 {
-    (void)state;
     static const char *const invalid[] = {"",     "\n",       "a=1",      "a\n",  "a\nb=1\n",
                                           "=1\n", "b=\na=\n", "a=\na=\n", "a=\nb"};
     for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++) {
@@ -49,9 +47,8 @@ static void only_canonical_strings_are_valid(void **state)
     assert_int_equal(rf_meta_check(nullptr, nullptr), 0);
 }
 
-static void pairs_are_sorted_by_key_and_split_again(void **state)
+static void pairs_are_sorted_by_key_and_split_again(void **)
 {
-    (void)state;
     const char *meta = build("a-b=", "a=x=\xc3\xa4");
     assert_string_equal(meta, "a=x=\xc3\xa4\na-b=\n");
     struct rf_meta_strings strings;
@@ -64,14 +61,13 @@ static void pairs_are_sorted_by_key_and_split_again(void **state)
     assert_null(meta);
 }
 
-static void the_largest_metadata_fills_the_buffer(void **state)
+static void the_largest_metadata_fills_the_buffer(void **)
 {
-    (void)state;
     static char keys[RF_META_PAIRS_MAX + 1][32];
     struct rf_meta_pair pairs[RF_META_PAIRS_MAX + 1];
     const char *meta = nullptr;
     for (int i = 0; i <= RF_META_PAIRS_MAX; i++) {
-        (void)snprintf(keys[i], sizeof(keys[i]), "%016d", i);
+        snprintf(keys[i], sizeof(keys[i]), "%016d", i);
         pairs[i] = (struct rf_meta_pair){.key = rf_slice_text(keys[i])};
     }
     assert_int_equal(rf_meta_build(pairs, RF_META_PAIRS_MAX + 1, buffer, &meta, &err), -EINVAL);
@@ -84,9 +80,8 @@ static void the_largest_metadata_fills_the_buffer(void **state)
     assert_string_equal(err.text, "meta: 4097 bytes of keys and values, allowed 4096");
 }
 
-static void an_exclusive_member_needs_its_keys_and_room_for_a_problem(void **state)
+static void an_exclusive_member_needs_its_keys_and_room_for_a_problem(void **)
 {
-    (void)state;
     const char *meta = nullptr;
     assert_int_equal(rf_meta_add_exclusive("a=b\n", true, buffer, &meta, nullptr), 0);
     assert_string_equal(meta, "a=b\nexclusive-version=2\n");
@@ -94,8 +89,7 @@ static void an_exclusive_member_needs_its_keys_and_room_for_a_problem(void **sta
     assert_string_equal(meta, "exclusive-secret=none\nexclusive-version=2\n");
 
     char large[RF_META_TEXT_SIZE];
-    (void)snprintf(large, sizeof(large), "a=%0*d\n", RF_META_BYTES_MAX - RF_HANDOVER_PROBLEM_SIZE,
-                   0);
+    snprintf(large, sizeof(large), "a=%0*d\n", RF_META_BYTES_MAX - RF_HANDOVER_PROBLEM_SIZE, 0);
     const char *const refused[] = {large, "exclusive-handover=0\n", "exclusive-problem=x\n",
                                    "exclusive-secret=x\n", "exclusive-version=1\n"};
     for (size_t i = 0; i < sizeof(refused) / sizeof(refused[0]); i++) {

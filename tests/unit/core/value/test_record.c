@@ -14,9 +14,8 @@
 
 static const struct rf_member WEB = {.id = "a", .group = "web", .addr = "10.0.0.1:80", .weight = 5};
 
-static void test_a_record_owns_its_strings(void **state)
+static void test_a_record_owns_its_strings(void **)
 {
-    (void)state;
     char addr[] = "10.0.0.1:80";
     struct rf_member member = WEB;
     member.addr = addr;
@@ -30,9 +29,8 @@ static void test_a_record_owns_its_strings(void **state)
     rf_record_release(rf_record_retain(nullptr));
 }
 
-static void test_a_record_can_hold_a_lease(void **state)
+static void test_a_record_can_hold_a_lease(void **)
 {
-    (void)state;
     char check[] = "tcp";
     const struct rf_lease lease = {.member = WEB, .check = check, .points = 7};
     const struct rf_member *record = rf_record_new_of(rf_lease_fields, &lease, sizeof(lease));
@@ -42,9 +40,8 @@ static void test_a_record_can_hold_a_lease(void **state)
     rf_record_release(record);
 }
 
-static void test_a_derived_record_copies_only_new_strings(void **state)
+static void test_a_derived_record_copies_only_new_strings(void **)
 {
-    (void)state;
     const struct rf_member *original = rf_record_new(&WEB);
     assert_ptr_equal(rf_record_derive(original, &WEB), original);
     rf_record_release(original);
@@ -83,9 +80,8 @@ static void *share(void *record)
 }
 
 /* The sanitizers report a lost count as a leak, a use after free or a race. */
-static void test_any_thread_frees_a_record(void **state)
+static void test_any_thread_frees_a_record(void **)
 {
-    (void)state;
     const struct rf_member *record = rf_record_new(&WEB);
     pthread_t threads[3];
     for (size_t i = 0; i < 3; i++) {

@@ -52,9 +52,8 @@ static void read_bytes(struct vector *vector, char *line)
     }
 }
 
-static int read_document(void **state)
+static int read_document(void **)
 {
-    (void)state;
     char line[512];
     struct vector *vector = nullptr;
     FILE *file = fopen(RF_TESTS_DIR "/../docs/reference/binary-protocol.md", "r");
@@ -149,9 +148,8 @@ static void assert_member(const struct rf_member *member, const char *id, const 
     assert_int_equal(member->state, state);
 }
 
-static void wire_document_preface_is_ours(void **state)
+static void wire_document_preface_is_ours(void **)
 {
-    (void)state;
     const struct vector *vector = find("preface");
     assert_int_equal(vector->size, RF_WIRE_PREFACE_SIZE);
     assert_memory_equal(vector->bytes, rf_wire_preface, RF_WIRE_PREFACE_SIZE);
@@ -169,9 +167,8 @@ static void wire_document_preface_is_ours(void **state)
     assert_frame(find("version.reply"), out, size);
 }
 
-static void wire_document_match_is_read_and_written(void **state)
+static void wire_document_match_is_read_and_written(void **)
 {
-    (void)state;
     size_t size;
     struct rf_wire_match_request request;
     const uint8_t *payload = open_frame("match.request", RF_WIRE_MATCH, RF_WIRE_OK, 1, &size);
@@ -202,9 +199,8 @@ static void wire_document_match_is_read_and_written(void **state)
                                       "no group 'wbe'"));
 }
 
-static void wire_document_match_many_is_read_and_written(void **state)
+static void wire_document_match_many_is_read_and_written(void **)
 {
-    (void)state;
     size_t size;
     const struct rf_slice keys[] = {RF_SLICE("alice"), {nullptr, 0}, rf_slice("\0\xff", 2)};
     struct rf_wire_match_many_request request;
@@ -234,9 +230,8 @@ static void wire_document_match_many_is_read_and_written(void **state)
     assert_false(rf_wire_owners_next(&reply.owners, &(struct rf_wire_owner){}));
 }
 
-static void wire_document_owners_is_read_and_written(void **state)
+static void wire_document_owners_is_read_and_written(void **)
 {
-    (void)state;
     size_t size;
     struct rf_wire_owners_request request;
     const uint8_t *payload = open_frame("owners.request", RF_WIRE_OWNERS, RF_WIRE_OK, 3, &size);
@@ -254,9 +249,8 @@ static void wire_document_owners_is_read_and_written(void **state)
     assert_next_owner(&reply.owners, "web-2", "10.0.0.2:80");
 }
 
-static void wire_document_match_with_is_read_and_written(void **state)
+static void wire_document_match_with_is_read_and_written(void **)
 {
-    (void)state;
     size_t size;
     struct rf_wire_match_with_request request;
     const uint8_t *payload =
@@ -274,9 +268,8 @@ static void wire_document_match_with_is_read_and_written(void **state)
     assert_text(reply.zone, "eu");
 }
 
-static void wire_document_members_is_read_and_written(void **state)
+static void wire_document_members_is_read_and_written(void **)
 {
-    (void)state;
     size_t size;
     struct rf_wire_members_request request;
     const uint8_t *payload = open_frame("members.request", RF_WIRE_MEMBERS, RF_WIRE_OK, 4, &size);
@@ -306,9 +299,8 @@ static void wire_document_members_is_read_and_written(void **state)
     assert_false(rf_wire_members_next(&reply.members, &member));
 }
 
-static void wire_document_marks_are_read_and_written(void **state)
+static void wire_document_marks_are_read_and_written(void **)
 {
-    (void)state;
     size_t size;
     struct rf_wire_members_reply reply;
     struct rf_wire_member read;
@@ -323,9 +315,8 @@ static void wire_document_marks_are_read_and_written(void **state)
     assert_int_equal(rf_pins_at(read.member.pins, 1), 0xfedcba9876543210);
 }
 
-static void pins_are_ascending_and_limited(void **state)
+static void pins_are_ascending_and_limited(void **)
 {
-    (void)state;
     static char pins[RF_PINS_TEXT_SIZE];
     static uint8_t record[RF_WIRE_MEMBER_SIZE_MAX + 8];
     for (size_t i = 0; i < RF_PINS_MAX; i++) {
@@ -349,9 +340,8 @@ static void pins_are_ascending_and_limited(void **state)
     assert_int_equal(rf_wire_member_decode(rf_slice(record, size + 8), &read), 0);
 }
 
-static void a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only(void **state)
+static void a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only(void **)
 {
-    (void)state;
     for (int i = 0; i < RF_MEMBER_STATES_COUNT; i++) {
         uint8_t out[VECTOR_SIZE_MAX];
         struct rf_member member = {
@@ -369,9 +359,8 @@ static void a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only(void **
     }
 }
 
-static void unknown_states_are_draining_and_unknown_flags_are_ignored(void **state)
+static void unknown_states_are_draining_and_unknown_flags_are_ignored(void **)
 {
-    (void)state;
     static const uint8_t valid[] = {0, 1, 2, 3, 4, 0x10, 0x11, 0x12, 0x13, 0x14, 0x30, 0x31};
     uint8_t out[VECTOR_SIZE_MAX];
     struct rf_member member = {.id = "a", .addr = "h:1", .weight = 1};
@@ -397,9 +386,8 @@ static void unknown_states_are_draining_and_unknown_flags_are_ignored(void **sta
     }
 }
 
-static void panic_and_state_are_the_only_flags_of_a_group(void **state)
+static void panic_and_state_are_the_only_flags_of_a_group(void **)
 {
-    (void)state;
     uint8_t out[VECTOR_SIZE_MAX];
     struct rf_wire_group group = {text("g"), 70000, UINT16_MAX, 1, 1, text("v2"), true, 3};
     struct rf_wire_groups_reply reply;
@@ -417,9 +405,8 @@ static void panic_and_state_are_the_only_flags_of_a_group(void **state)
     assert_true(rf_wire_groups_next(&reply.groups, &group) && !group.is_panic && group.state == 0);
 }
 
-static void a_member_record_may_be_longer_but_not_shorter(void **state)
+static void a_member_record_may_be_longer_but_not_shorter(void **)
 {
-    (void)state;
     static uint8_t record[RF_WIRE_MEMBER_HEAD_SIZE + UINT16_MAX];
     const struct rf_member member = {.id = "a",
                                      .addr = "h:1",
@@ -445,9 +432,8 @@ static void a_member_record_may_be_longer_but_not_shorter(void **state)
     assert_int_equal(read.member.failure, RF_FAILURE_ERROR);
 }
 
-static void load_and_disabled_points_travel_in_records_and_in_register(void **state)
+static void load_and_disabled_points_travel_in_records_and_in_register(void **)
 {
-    (void)state;
     const struct rf_member member = {.group = "g",
                                      .id = "a",
                                      .addr = "h:1",
@@ -477,9 +463,8 @@ static void load_and_disabled_points_travel_in_records_and_in_register(void **st
     assert_true(rf_member_is_equal(&decoded.request.lease.member, &member));
 }
 
-static void metadata_of_a_member_must_be_canonical(void **state)
+static void metadata_of_a_member_must_be_canonical(void **)
 {
-    (void)state;
     static const struct rf_slice invalid[] = {RF_SLICE("a=1"), RF_SLICE("b=1\na=1\n"),
                                               RF_SLICE("a=1\n\0"), RF_SLICE("a=\xff\n")};
     for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++) {
@@ -500,9 +485,8 @@ static void metadata_of_a_member_must_be_canonical(void **state)
     }
 }
 
-static void wire_document_leases_are_read_and_written(void **state)
+static void wire_document_leases_are_read_and_written(void **)
 {
-    (void)state;
     size_t size;
     struct rf_wire_lease_request request;
     const struct rf_lease_request *lease = &request.request;
@@ -529,9 +513,8 @@ static void wire_document_leases_are_read_and_written(void **state)
     assert_true(reply.result == RF_WIRE_LEASE_CONFIRMED && reply.ttl_s == 30);
 }
 
-static void wire_document_watch_is_read_and_written(void **state)
+static void wire_document_watch_is_read_and_written(void **)
 {
-    (void)state;
     size_t size;
     struct rf_wire_watch_request request;
     const uint8_t *payload = open_frame("watch.request", RF_WIRE_WATCH, RF_WIRE_OK, 8, &size);
@@ -559,9 +542,8 @@ static void wire_document_watch_is_read_and_written(void **state)
     assert_false(rf_wire_watch_next(&reply.changes, &change));
 }
 
-static void wire_document_groups_is_read_and_written(void **state)
+static void wire_document_groups_is_read_and_written(void **)
 {
-    (void)state;
     size_t size;
     struct rf_slice after;
     const uint8_t *payload = open_frame("groups.request", RF_WIRE_GROUPS, RF_WIRE_OK, 5, &size);
@@ -591,9 +573,8 @@ static void wire_document_groups_is_read_and_written(void **state)
     assert_false(rf_wire_groups_next(&reply.groups, &entry));
 }
 
-static void wire_document_info_and_ping_are_read_and_written(void **state)
+static void wire_document_info_and_ping_are_read_and_written(void **)
 {
-    (void)state;
     size_t size;
     (void)open_frame("info.request", RF_WIRE_INFO, RF_WIRE_OK, 6, &size);
     assert_int_equal(rf_wire_info_request_decode(size, nullptr), 0);
@@ -625,9 +606,8 @@ static void wire_document_info_and_ping_are_read_and_written(void **state)
 }
 
 /* Runs after the ones above. */
-static void wire_document_has_no_vector_that_nobody_checks(void **state)
+static void wire_document_has_no_vector_that_nobody_checks(void **)
 {
-    (void)state;
     assert_true(vectors_count > 0);
     for (size_t i = 0; i < vectors_count; i++) {
         if (!vectors[i].is_used) {
@@ -636,9 +616,8 @@ static void wire_document_has_no_vector_that_nobody_checks(void **state)
     }
 }
 
-static void wire_frames_cut_anywhere_wait_for_the_rest(void **state)
+static void wire_frames_cut_anywhere_wait_for_the_rest(void **)
 {
-    (void)state;
     for (size_t i = 0; i < vectors_count; i++) {
         const struct vector *vector = &vectors[i];
         if (strcmp(vector->name, "preface") == 0) {
@@ -651,9 +630,8 @@ static void wire_frames_cut_anywhere_wait_for_the_rest(void **state)
     }
 }
 
-static void wire_payloads_cut_anywhere_are_refused_or_another_message(void **state)
+static void wire_payloads_cut_anywhere_are_refused_or_another_message(void **)
 {
-    (void)state;
     size_t refused = 0;
     for (size_t i = 0; i < vectors_count; i++) {
         struct vector cut = vectors[i];
@@ -676,9 +654,8 @@ static void wire_payloads_cut_anywhere_are_refused_or_another_message(void **sta
     assert_true(refused > 0);
 }
 
-static void wire_frames_with_one_byte_changed_are_refused_or_another_message(void **state)
+static void wire_frames_with_one_byte_changed_are_refused_or_another_message(void **)
 {
-    (void)state;
     for (size_t i = 0; i < vectors_count; i++) {
         if (strcmp(vectors[i].name, "preface") == 0) {
             continue;
@@ -697,9 +674,8 @@ static void wire_frames_with_one_byte_changed_are_refused_or_another_message(voi
     }
 }
 
-static void wire_preface_is_distinguished_from_other_protocols_at_the_first_byte(void **state)
+static void wire_preface_is_distinguished_from_other_protocols_at_the_first_byte(void **)
 {
-    (void)state;
     struct rf_error err;
     static const char *const others[] = {"G", "GET / HTTP/1.1\r\n", "PRI * HTTP/2.0\r\n", "\x16"};
     for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
@@ -720,9 +696,8 @@ static void wire_preface_is_distinguished_from_other_protocols_at_the_first_byte
     }
 }
 
-static void wire_limits_are_named_and_distinguished_from_malformed(void **state)
+static void wire_limits_are_named_and_distinguished_from_malformed(void **)
 {
-    (void)state;
     struct rf_error err;
     struct rf_wire_header header = {.payload_size = RF_WIRE_REQUEST_SIZE_MAX - 12, .op = 1};
     assert_int_equal(rf_wire_request_header_check(&header, &err), 0);
@@ -753,9 +728,8 @@ static void wire_limits_are_named_and_distinguished_from_malformed(void **state)
     assert_int_equal(rf_wire_info_request_decode(1, &err), RF_EMALFORMED);
 }
 
-static void wire_replies_that_could_mislead_a_client_are_refused(void **state)
+static void wire_replies_that_could_mislead_a_client_are_refused(void **)
 {
-    (void)state;
     struct rf_error err;
     struct rf_wire_match_reply match;
     const uint8_t escape[] = {0, 0, 0, 0, 0, 0, 0, 0, 1, 'a', '\x1b'};
@@ -793,9 +767,8 @@ static void wire_replies_that_could_mislead_a_client_are_refused(void **state)
                      RF_EMALFORMED);
 }
 
-static void wire_info_entries_of_unknown_type_can_be_skipped(void **state)
+static void wire_info_entries_of_unknown_type_can_be_skipped(void **)
 {
-    (void)state;
     const uint8_t payload[] = {2, 0, 1, 'a', 9, 3, 0, 1, 2, 3, 1, 'b', 0, 1, 0, 'x'};
     struct rf_wire_info_reply reply;
     struct rf_wire_info entry;
@@ -807,9 +780,8 @@ static void wire_info_entries_of_unknown_type_can_be_skipped(void **state)
     assert_text(entry.value, "x");
 }
 
-static void wire_encoders_stop_at_the_end_of_their_buffer(void **state)
+static void wire_encoders_stop_at_the_end_of_their_buffer(void **)
 {
-    (void)state;
     for (size_t i = 0; i < vectors_count; i++) {
         const struct vector *vector = &vectors[i];
         if (strcmp(vector->name, "preface") == 0) {
@@ -829,9 +801,8 @@ static void wire_encoders_stop_at_the_end_of_their_buffer(void **state)
 }
 
 /* Every size of id and address around what fits, and the greatest. */
-static void wire_owner_encoded_beforehand_makes_the_same_replies(void **state)
+static void wire_owner_encoded_beforehand_makes_the_same_replies(void **)
 {
-    (void)state;
     char long_text[RF_NAME_SIZE_MAX + 1];
     memset(long_text, 'a', RF_NAME_SIZE_MAX);
     long_text[RF_NAME_SIZE_MAX] = '\0';
@@ -857,9 +828,8 @@ static void wire_owner_encoded_beforehand_makes_the_same_replies(void **state)
 }
 
 /* An entry of a list; the longest that fit, and longer ones, which are for the other function. */
-static void wire_entry_encoded_beforehand_makes_the_same_lists(void **state)
+static void wire_entry_encoded_beforehand_makes_the_same_lists(void **)
 {
-    (void)state;
     char long_text[RF_NAME_SIZE_MAX + 1];
     for (size_t i = 0; i < RF_NAME_SIZE_MAX; i++) {
         long_text[i] = (char)('a' + i % 26);
@@ -906,9 +876,8 @@ static void wire_entry_encoded_beforehand_makes_the_same_lists(void **state)
     }
 }
 
-static void wire_largest_messages_fit_their_frames(void **state)
+static void wire_largest_messages_fit_their_frames(void **)
 {
-    (void)state;
     uint8_t *out = malloc(RF_WIRE_REPLY_SIZE_MAX);
     assert_non_null(out);
     char name[RF_NAME_SIZE_MAX];
@@ -947,9 +916,8 @@ static void wire_largest_messages_fit_their_frames(void **state)
     free(out);
 }
 
-static void wire_error_texts_are_cut_at_their_limit(void **state)
+static void wire_error_texts_are_cut_at_their_limit(void **)
 {
-    (void)state;
     char long_text[400];
     uint8_t out[512];
     memset(long_text, 'x', sizeof(long_text) - 1);
@@ -960,9 +928,8 @@ static void wire_error_texts_are_cut_at_their_limit(void **state)
     assert_int_equal(rf_wire_error_encode(out, 100, 99, RF_WIRE_UNSUPPORTED, 7, long_text), 0);
 }
 
-static void wire_statuses_translate_to_codes(void **state)
+static void wire_statuses_translate_to_codes(void **)
 {
-    (void)state;
     assert_int_equal(rf_wire_code_of(RF_WIRE_OK), 0);
     assert_int_equal(rf_wire_code_of(RF_WIRE_NOT_FOUND), RF_ENOTFOUND);
     assert_int_equal(rf_wire_code_of(RF_WIRE_MALFORMED), RF_EMALFORMED);
@@ -979,9 +946,8 @@ static void wire_statuses_translate_to_codes(void **state)
     assert_string_equal(rf_wire_status_name(200), "unknown status");
 }
 
-static void wire_random_bytes_after_a_good_header_never_mislead(void **state)
+static void wire_random_bytes_after_a_good_header_never_mislead(void **)
 {
-    (void)state;
     struct rf_random random = {20261123};
     for (int i = 0; i < 20000; i++) {
         uint8_t frame[96];

@@ -19,9 +19,8 @@ static bool put(struct rf_records *records, int number, const char *text, size_t
     return rf_records_put(records, &number, sizeof(number), strings);
 }
 
-static void records_come_out_as_they_were_put(void **state)
+static void records_come_out_as_they_were_put(void **)
 {
-    (void)state;
     struct rf_records records = {};
     struct rf_slice strings[RF_RECORD_STRINGS];
     int number = 0;
@@ -42,9 +41,8 @@ static void records_come_out_as_they_were_put(void **state)
     rf_records_fini(&records);
 }
 
-static void a_record_that_does_not_fit_is_told_as_lost_once(void **state)
+static void a_record_that_does_not_fit_is_told_as_lost_once(void **)
 {
-    (void)state;
     struct rf_records records = {};
     struct rf_slice strings[RF_RECORD_STRINGS];
     int number = 0;
@@ -58,9 +56,8 @@ static void a_record_that_does_not_fit_is_told_as_lost_once(void **state)
     rf_records_fini(&records);
 }
 
-static void memory_of_a_burst_is_given_back(void **state)
+static void memory_of_a_burst_is_given_back(void **)
 {
-    (void)state;
     struct rf_records records = {};
     assert_true(put(&records, 1, "small", 5));
     rf_records_clear(&records);

@@ -34,9 +34,8 @@ static int decode_ping(struct rf_slice body, struct rf_ping *ret_ping)
     return rc;
 }
 
-static void integers_are_taken_in_every_form_and_written_in_the_shortest(void **state)
+static void integers_are_taken_in_every_form_and_written_in_the_shortest(void **)
 {
-    (void)state;
     static const struct {
         const char *bytes;
         size_t size;
@@ -81,9 +80,8 @@ static void integers_are_taken_in_every_form_and_written_in_the_shortest(void **
     }
 }
 
-static void integers_that_are_negative_too_wide_or_none_are_refused(void **state)
+static void integers_that_are_negative_too_wide_or_none_are_refused(void **)
 {
-    (void)state;
     struct rf_ping ping;
     assert_int_equal(decode_ping(BYTES("\x81\xa5SeqNo\xff"), &ping), RF_EMALFORMED);
     assert_int_equal(decode_ping(BYTES("\x81\xa5SeqNo\xd1\xff\xff"), &ping), RF_EMALFORMED);
@@ -95,9 +93,8 @@ static void integers_that_are_negative_too_wide_or_none_are_refused(void **state
     assert_int_equal(decode_ping(BYTES("\x81\xa5SeqNo\xc1"), &ping), RF_EMALFORMED);
 }
 
-static void structs_are_taken_in_every_form(void **state)
+static void structs_are_taken_in_every_form(void **)
 {
-    (void)state;
     struct rf_ping ping;
     /* In another order, with unknown fields of every kind, and what follows is ignored. */
     assert_int_equal(decode_ping(BYTES("\x88\xa1"
@@ -136,9 +133,8 @@ static void structs_are_taken_in_every_form(void **state)
     assert_int_equal(decode_ping(BYTES("\xdf\xff\xff\xff\xff\xa1"), &ping), RF_EMALFORMED);
 }
 
-static void nesting_is_taken_to_its_limit_and_no_deeper(void **state)
+static void nesting_is_taken_to_its_limit_and_no_deeper(void **)
 {
-    (void)state;
     for (int depth = 1; depth <= RF_MSGPACK_DEPTH_MAX + 2; depth++) {
         uint8_t bytes[64];
         memset(bytes, 0x91, (size_t)depth);
@@ -149,9 +145,8 @@ static void nesting_is_taken_to_its_limit_and_no_deeper(void **state)
     }
 }
 
-static void structs_with_too_many_fields_are_refused(void **state)
+static void structs_with_too_many_fields_are_refused(void **)
 {
-    (void)state;
     for (uint32_t count = RF_MSGPACK_FIELDS_MAX; count <= RF_MSGPACK_FIELDS_MAX + 1; count++) {
         struct rf_packer packer = rf_packer(output, sizeof(output));
         rf_pack_byte(&packer, RF_MESSAGE_NACK);
@@ -185,9 +180,8 @@ static int recode(const struct rf_message *message)
     return rf_message_decode(rf_packer_slice(&packer), &decoded);
 }
 
-static void alive_beyond_a_limit_is_refused(void **state)
+static void alive_beyond_a_limit_is_refused(void **)
 {
-    (void)state;
     static char name[RF_GOSSIP_NAME_SIZE_MAX + 2];
     static uint8_t meta[RF_META_SIZE_MAX + 1];
     memset(name, 'n', RF_GOSSIP_NAME_SIZE_MAX);
@@ -212,9 +206,8 @@ static void alive_beyond_a_limit_is_refused(void **state)
     assert_int_equal(recode(&message), 0);
 }
 
-static void versions_out_of_order_are_refused(void **state)
+static void versions_out_of_order_are_refused(void **)
 {
-    (void)state;
     static const struct {
         uint8_t vsn[RF_VSN_SIZE];
         bool is_valid;
@@ -243,9 +236,8 @@ static void versions_out_of_order_are_refused(void **state)
     }
 }
 
-static void encoding_without_space_leaves_the_packer_as_it_was(void **state)
+static void encoding_without_space_leaves_the_packer_as_it_was(void **)
 {
-    (void)state;
     struct rf_message message = alive_named("node");
     struct rf_packer counting = rf_packer_counting();
     int size = rf_message_encode(&message, &counting);
@@ -264,9 +256,8 @@ static void encoding_without_space_leaves_the_packer_as_it_was(void **state)
 
 /* ---- serf ---- */
 
-static void filters_that_cannot_be_read_do_not_spoil_their_query(void **state)
+static void filters_that_cannot_be_read_do_not_spoil_their_query(void **)
 {
-    (void)state;
     const struct rf_slice filters[] = {rf_slice("", 0), BYTES("\x02\x90"), BYTES("\x00\x07"),
                                        BYTES("\x00\x92\xa1"), BYTES("\x01\x81\xa3Tag\xa1r")};
     static const int codes[] = {RF_EMALFORMED, RF_EUNSUPPORTED, RF_EMALFORMED, RF_EMALFORMED, 0};
@@ -290,9 +281,8 @@ static void filters_that_cannot_be_read_do_not_spoil_their_query(void **state)
     assert_false(rf_cursor_next_raw(&cursor, &bytes));
 }
 
-static void lists_with_entries_of_another_kind_are_refused(void **state)
+static void lists_with_entries_of_another_kind_are_refused(void **)
 {
-    (void)state;
     const struct {
         struct rf_slice bad;
         struct rf_slice good;
@@ -318,9 +308,8 @@ static void lists_with_entries_of_another_kind_are_refused(void **state)
     }
 }
 
-static void tags_are_found_and_limited_to_what_meta_holds(void **state)
+static void tags_are_found_and_limited_to_what_meta_holds(void **)
 {
-    (void)state;
     const struct rf_tag tags[] = {{rf_slice_text("group"), rf_slice_text("web")},
                                   {rf_slice_text("addr"), rf_slice_text("10.0.0.1:80")}};
     struct rf_packer packer = rf_packer(output, sizeof(output));

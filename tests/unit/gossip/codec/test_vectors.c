@@ -185,9 +185,8 @@ static int rewrite_push_pull(struct rf_slice bytes, struct rf_packer *packer)
 
 /* ---- families ---- */
 
-static void message_vectors_decode_to_their_dumps_and_back(void **state)
+static void message_vectors_decode_to_their_dumps_and_back(void **)
 {
-    (void)state;
     int count = 0;
     for (struct vector *at = nullptr; (at = vectors_next("msg-", at)) != nullptr; count++) {
         char *text;
@@ -270,15 +269,13 @@ static int assert_each(const char *prefix, bool is_stream, void (*check)(const s
     return count;
 }
 
-static void packet_vectors_open_to_their_dumps_and_seal_to_their_bytes(void **state)
+static void packet_vectors_open_to_their_dumps_and_seal_to_their_bytes(void **)
 {
-    (void)state;
     assert_int_equal(assert_each("packet-", false, assert_packet), 14);
 }
 
-static void live_packet_vectors_open_to_their_dumps_and_seal_to_their_bytes(void **state)
+static void live_packet_vectors_open_to_their_dumps_and_seal_to_their_bytes(void **)
 {
-    (void)state;
     assert_int_equal(assert_each("live-", false, assert_packet), 55);
 }
 
@@ -359,15 +356,13 @@ static void assert_stream(const struct vector *vector)
     cluster_fini(&cluster);
 }
 
-static void stream_vectors_parse_to_their_dumps_and_seal_to_their_bytes(void **state)
+static void stream_vectors_parse_to_their_dumps_and_seal_to_their_bytes(void **)
 {
-    (void)state;
     assert_int_equal(assert_each("stream-", true, assert_stream), 19);
 }
 
-static void live_stream_vectors_parse_to_their_dumps_and_seal_to_their_bytes(void **state)
+static void live_stream_vectors_parse_to_their_dumps_and_seal_to_their_bytes(void **)
 {
-    (void)state;
     assert_int_equal(assert_each("live-stream-", true, assert_stream), 18);
 }
 
@@ -392,9 +387,8 @@ static int rewrite_filter(struct rf_slice bytes, struct rf_packer *packer)
     return rf_serf_filter_encode(&filter, packer);
 }
 
-static void serf_vectors_decode_to_their_dumps_and_back(void **state)
+static void serf_vectors_decode_to_their_dumps_and_back(void **)
 {
-    (void)state;
     int count = 0;
     for (struct vector *at = nullptr; (at = vectors_next("serf-", at)) != nullptr; count++) {
         struct rf_slice bytes = bytes_of(at);
@@ -428,9 +422,8 @@ static void serf_vectors_decode_to_their_dumps_and_back(void **state)
 }
 
 /* codec 1 and codec 2 write the same content: the dumps agree, but for a nil tag map. */
-static void codec2_vectors_have_the_content_of_their_codec1_twins(void **state)
+static void codec2_vectors_have_the_content_of_their_codec1_twins(void **)
 {
-    (void)state;
     size_t all_count;
     struct vector *all = vectors_all(&all_count);
     int count = 0;
@@ -454,9 +447,8 @@ static void codec2_vectors_have_the_content_of_their_codec1_twins(void **state)
     assert_int_equal(count, 6);
 }
 
-static void lzw_vectors_compress_and_decompress_to_the_byte(void **state)
+static void lzw_vectors_compress_and_decompress_to_the_byte(void **)
 {
-    (void)state;
     int count = 0;
     for (struct vector *at = nullptr; (at = vectors_next("lzw-", at)) != nullptr; count++) {
         char name[128];
@@ -515,9 +507,8 @@ static void assert_refused(const struct vector *vector, const char *key, enum st
     cluster_fini(&cluster);
 }
 
-static void negative_packets_are_refused(void **state)
+static void negative_packets_are_refused(void **)
 {
-    (void)state;
     static const struct {
         const char *name;
         const char *key;
@@ -553,9 +544,8 @@ static void negative_packets_are_refused(void **state)
     }
 }
 
-static void negative_streams_are_refused_and_answered_as_recorded(void **state)
+static void negative_streams_are_refused_and_answered_as_recorded(void **)
 {
-    (void)state;
     static const struct {
         const char *name;
         const char *key;
@@ -594,9 +584,8 @@ static void negative_streams_are_refused_and_answered_as_recorded(void **state)
     }
 }
 
-static void stream_ping_for_another_node_says_for_whom_it_is(void **state)
+static void stream_ping_for_another_node_says_for_whom_it_is(void **)
 {
-    (void)state;
     struct vector *vector = vectors_find("neg-stream-ping-wrong-node");
     vector->is_used = true;
     struct rf_envelope envelope = {};
@@ -609,9 +598,8 @@ static void stream_ping_for_another_node_says_for_whom_it_is(void **state)
     rf_stream_parser_fini(&parser);
 }
 
-static void every_vector_has_been_used(void **state)
+static void every_vector_has_been_used(void **)
 {
-    (void)state;
     size_t count;
     struct vector *all = vectors_all(&count);
     for (size_t i = 0; i < count; i++) {
@@ -622,9 +610,8 @@ static void every_vector_has_been_used(void **state)
     assert_int_equal(count, VECTORS_COUNT);
 }
 
-static int free_vectors(void **state)
+static int free_vectors(void **)
 {
-    (void)state;
     vectors_free();
     return 0;
 }

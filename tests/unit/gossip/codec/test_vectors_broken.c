@@ -66,10 +66,9 @@ static void walk_message(struct rf_slice bytes)
     }
 }
 
-static void take_packet(const struct rf_envelope *envelope, enum rf_stream_role role,
+static void take_packet(const struct rf_envelope *envelope, enum rf_stream_role,
                         struct rf_slice bytes)
 {
-    (void)role;
     struct rf_slice message;
     (void)rf_packet_open(&packet, envelope, bytes.data, bytes.size);
     while (rf_packet_next(&packet, &message)) {
@@ -97,11 +96,8 @@ static void take_stream(const struct rf_envelope *envelope, enum rf_stream_role 
 }
 
 /* A message, or a part of one, as whatever it may be. */
-static void take_bare(const struct rf_envelope *envelope, enum rf_stream_role role,
-                      struct rf_slice bytes)
+static void take_bare(const struct rf_envelope *, enum rf_stream_role, struct rf_slice bytes)
 {
-    (void)envelope;
-    (void)role;
     struct rf_tag tag;
     struct rf_tags_cursor tags = rf_tags_begin(bytes);
     while (rf_tags_next(&tags, &tag)) {
@@ -112,11 +108,8 @@ static void take_bare(const struct rf_envelope *envelope, enum rf_stream_role ro
     walk_serf(bytes);
 }
 
-static void take_lzw(const struct rf_envelope *envelope, enum rf_stream_role role,
-                     struct rf_slice bytes)
+static void take_lzw(const struct rf_envelope *, enum rf_stream_role, struct rf_slice bytes)
 {
-    (void)envelope;
-    (void)role;
     static uint8_t plain[16384];
     int size = rf_lzw_decode(bytes, plain, sizeof(plain));
     assert_int_equal(rf_lzw_decode(bytes, nullptr, sizeof(plain)), size);
@@ -179,43 +172,37 @@ static void break_all(const char *prefix, bool is_stream, take_function *take)
     }
 }
 
-static void broken_messages_do_no_harm(void **state)
+static void broken_messages_do_no_harm(void **)
 {
-    (void)state;
     break_all("msg-", false, take_packet);
 }
 
-static void broken_packets_do_no_harm(void **state)
+static void broken_packets_do_no_harm(void **)
 {
-    (void)state;
     break_all("packet-", false, take_packet);
     break_all("live-", false, take_packet);
     break_all("neg-", false, take_packet);
 }
 
-static void broken_streams_do_no_harm(void **state)
+static void broken_streams_do_no_harm(void **)
 {
-    (void)state;
     break_all("stream-", true, take_stream);
     break_all("live-stream-", true, take_stream);
     break_all("neg-stream-", true, take_stream);
 }
 
-static void broken_serf_messages_do_no_harm(void **state)
+static void broken_serf_messages_do_no_harm(void **)
 {
-    (void)state;
     break_all("serf-", false, take_bare);
 }
 
-static void broken_lzw_does_no_harm(void **state)
+static void broken_lzw_does_no_harm(void **)
 {
-    (void)state;
     break_all("lzw-", false, take_lzw);
 }
 
-static void every_vector_has_been_broken(void **state)
+static void every_vector_has_been_broken(void **)
 {
-    (void)state;
     size_t count;
     struct vector *all = vectors_all(&count);
     for (size_t i = 0; i < count; i++) {

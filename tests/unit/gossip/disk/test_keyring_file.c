@@ -27,9 +27,8 @@ static char directory[] = "/tmp/regfast-keyring-XXXXXX";
 static char path[64];
 static char temporary[72];
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     strcpy(strrchr(directory, '-'), "-XXXXXX");
     if (mkdtemp(directory) == nullptr) {
         return -1;
@@ -39,9 +38,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     unlink(path);
     unlink(temporary);
     return rmdir(directory); /* fails if anything else was left there */
@@ -79,9 +77,8 @@ static int parse(const char *text, struct rf_keyring **ret_keyring, struct rf_er
     return (int)rf_keyring_count(*ret_keyring);
 }
 
-static void keys_of_every_size_are_read_in_order(void **state)
+static void keys_of_every_size_are_read_in_order(void **)
 {
-    (void)state;
     struct rf_keyring *keyring;
     assert_int_equal(
         parse("[\n  \"" KEY_32 "\",\n  \"" KEY_16 "\",\n  \"" KEY_24 "\"\n]", &keyring, nullptr),
@@ -93,17 +90,15 @@ static void keys_of_every_size_are_read_in_order(void **state)
     rf_keyring_free(keyring);
 }
 
-static void a_key_that_is_there_twice_counts_once(void **state)
+static void a_key_that_is_there_twice_counts_once(void **)
 {
-    (void)state;
     struct rf_keyring *keyring;
     assert_int_equal(parse("[\"" KEY_16 "\",\"" KEY_24 "\",\"" KEY_16 "\"]", &keyring, nullptr), 2);
     rf_keyring_free(keyring);
 }
 
-static void escapes_that_some_writers_use_are_understood(void **state)
+static void escapes_that_some_writers_use_are_understood(void **)
 {
-    (void)state;
     struct rf_keyring *keyring;
     /* 16 bytes of 0xff, whose base64 is full of slashes */
     assert_int_equal(
@@ -112,9 +107,8 @@ static void escapes_that_some_writers_use_are_understood(void **state)
     rf_keyring_free(keyring);
 }
 
-static void what_is_wrong_is_named_with_line_and_entry(void **state)
+static void what_is_wrong_is_named_with_line_and_entry(void **)
 {
-    (void)state;
     static const struct {
         const char *text;
         const char *expected;
@@ -158,9 +152,8 @@ static void what_is_wrong_is_named_with_line_and_entry(void **state)
     }
 }
 
-static void more_keys_than_a_ring_has_are_refused(void **state)
+static void more_keys_than_a_ring_has_are_refused(void **)
 {
-    (void)state;
     char text[64 * (RF_KEYS_MAX + 1)] = "[";
     for (int i = 0; i <= RF_KEYS_MAX; i++) {
         char entry[64];
@@ -176,9 +169,8 @@ static void more_keys_than_a_ring_has_are_refused(void **state)
     rf_keyring_free(keyring);
 }
 
-static void what_is_saved_is_what_is_loaded_and_only_for_its_owner(void **state)
+static void what_is_saved_is_what_is_loaded_and_only_for_its_owner(void **)
 {
-    (void)state;
     struct rf_keyring *keyring =
         RING("0123456789abcdef", "0123456789abcdef01234567", "0123456789abcdef0123456789abcdef");
     mode_t before = umask(0);
@@ -197,9 +189,8 @@ static void what_is_saved_is_what_is_loaded_and_only_for_its_owner(void **state)
     rf_keyring_free(keyring);
 }
 
-static void the_text_is_the_one_that_serf_writes(void **state)
+static void the_text_is_the_one_that_serf_writes(void **)
 {
-    (void)state;
     struct rf_keyring *keyring = RING("0123456789abcdef", "0123456789abcdef01234567");
     assert_int_equal(rf_keyring_file_save(path, keyring, nullptr), 0);
     char text[256] = "";
@@ -221,9 +212,8 @@ static void assert_refused(int code, const char *expected)
     }
 }
 
-static void a_file_that_others_may_read_is_refused(void **state)
+static void a_file_that_others_may_read_is_refused(void **)
 {
-    (void)state;
     static const mode_t modes[] = {0640, 0604, 0644, 0660, 0602, 0610, 0666};
     for (size_t i = 0; i < sizeof(modes) / sizeof(modes[0]); i++) {
         char expected[64];
@@ -249,9 +239,8 @@ static int load_as_nobody(mode_t mode)
     return code;
 }
 
-static void root_may_share_its_file_through_the_group(void **state)
+static void root_may_share_its_file_through_the_group(void **)
 {
-    (void)state;
     if (geteuid() != 0 || seteuid(65534) < 0 || seteuid(0) < 0) {
         skip(); /* changing the user needs root */
     }
@@ -261,9 +250,8 @@ static void root_may_share_its_file_through_the_group(void **state)
     assert_int_equal(load_as_nobody(0460), -EACCES);
 }
 
-static void what_is_no_file_of_keys_is_refused(void **state)
+static void what_is_no_file_of_keys_is_refused(void **)
 {
-    (void)state;
     assert_refused(-ENOENT, "create it, mode 0600");
     assert_int_equal(mkdir(path, 0700), 0);
     assert_refused(-EINVAL, "not a regular file");
@@ -284,9 +272,8 @@ static void what_is_no_file_of_keys_is_refused(void **state)
 }
 
 /* A file system that is full says so in the middle of a write; so does this limit. */
-static void a_disk_that_is_full_leaves_the_file_as_it_was(void **state)
+static void a_disk_that_is_full_leaves_the_file_as_it_was(void **)
 {
-    (void)state;
     write_file("[\"" KEY_16 "\"]", 0600);
     struct rf_keyring *keyring = RING("0123456789abcdef01234567");
     void (*handler)(int) = signal(SIGXFSZ, SIG_IGN);
@@ -314,9 +301,8 @@ static void a_disk_that_is_full_leaves_the_file_as_it_was(void **state)
     rf_keyring_free(keyring);
 }
 
-static void a_directory_that_is_gone_is_an_error_that_names_the_file(void **state)
+static void a_directory_that_is_gone_is_an_error_that_names_the_file(void **)
 {
-    (void)state;
     struct rf_error err = {};
     struct rf_keyring *keyring = RING("0123456789abcdef01234567");
     assert_int_equal(rf_keyring_file_save("/nowhere/at/all/keys", keyring, &err), -ENOENT);
@@ -324,9 +310,8 @@ static void a_directory_that_is_gone_is_an_error_that_names_the_file(void **stat
     rf_keyring_free(keyring);
 }
 
-static void what_an_earlier_end_left_behind_is_in_nobodys_way(void **state)
+static void what_an_earlier_end_left_behind_is_in_nobodys_way(void **)
 {
-    (void)state;
     struct rf_keyring *keyring = RING("0123456789abcdef01234567");
     int fd = open(temporary, O_WRONLY | O_CREAT, 0644);
     assert_int_equal(write(fd, "half of a", 9), 9);
@@ -338,9 +323,8 @@ static void what_an_earlier_end_left_behind_is_in_nobodys_way(void **state)
     rf_keyring_free(keyring);
 }
 
-static void a_link_stays_one_and_its_file_is_replaced(void **state)
+static void a_link_stays_one_and_its_file_is_replaced(void **)
 {
-    (void)state;
     char target[80];
     struct stat stat_of;
     snprintf(target, sizeof(target), "%s/target", directory);
@@ -361,9 +345,8 @@ static void a_link_stays_one_and_its_file_is_replaced(void **state)
     unlink(target);
 }
 
-static void a_copy_changes_alone_until_it_is_swapped_in(void **state)
+static void a_copy_changes_alone_until_it_is_swapped_in(void **)
 {
-    (void)state;
     struct rf_keyring *keyring = RING("0123456789abcdef");
     struct rf_keyring *copy;
     rf_keyring_set_verify(keyring, false, true);

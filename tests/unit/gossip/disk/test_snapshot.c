@@ -55,9 +55,8 @@ static void sample(struct file *file)
     added(file, rf_snapshot_put_clocks(file->bytes + file->size, &clocks));
 }
 
-static void snapshot_gives_back_what_was_put(void **state)
+static void snapshot_gives_back_what_was_put(void **)
 {
-    (void)state;
     struct file file;
     struct rf_snapshot snapshot;
     sample(&file);
@@ -81,9 +80,8 @@ static void snapshot_gives_back_what_was_put(void **state)
     rf_snapshot_fini(&snapshot);
 }
 
-static void snapshot_has_the_bytes_that_the_header_says(void **state)
+static void snapshot_has_the_bytes_that_the_header_says(void **)
 {
-    (void)state;
     uint8_t record[RF_SNAPSHOT_RECORD_SIZE_MAX];
     struct rf_address address = {.ip = {127, 0, 0, 1}, .ip_size = 4, .port = 0x1f0a};
     const uint8_t head[] = {0xd7, 3, 10, 0, 1, 0x0a, 0x1f, 4, 127, 0, 0, 1, 'n', '1'};
@@ -92,9 +90,8 @@ static void snapshot_has_the_bytes_that_the_header_says(void **state)
     assert_memory_equal(record, head, sizeof(head));
 }
 
-static void a_cut_file_costs_only_the_record_that_is_cut(void **state)
+static void a_cut_file_costs_only_the_record_that_is_cut(void **)
 {
-    (void)state;
     struct file file;
     sample(&file);
     for (size_t cut = 0; cut <= file.size; cut++) {
@@ -119,9 +116,8 @@ static void a_cut_file_costs_only_the_record_that_is_cut(void **state)
     }
 }
 
-static void a_flipped_bit_costs_only_the_record_it_is_in(void **state)
+static void a_flipped_bit_costs_only_the_record_it_is_in(void **)
 {
-    (void)state;
     struct file file;
     sample(&file);
     for (size_t bit = 0; bit < 8 * file.size; bit++) {
@@ -142,9 +138,8 @@ static void a_flipped_bit_costs_only_the_record_it_is_in(void **state)
     }
 }
 
-static void a_record_that_makes_no_sense_is_passed_over(void **state)
+static void a_record_that_makes_no_sense_is_passed_over(void **)
 {
-    (void)state;
     struct rf_snapshot snapshot;
     struct rf_address address = address_of("a");
     uint8_t bytes[3 * RF_SNAPSHOT_RECORD_SIZE_MAX];
@@ -163,16 +158,15 @@ static void a_record_that_makes_no_sense_is_passed_over(void **state)
     rf_snapshot_fini(&snapshot);
 }
 
-static void no_more_than_the_allowed_members_are_read(void **state)
+static void no_more_than_the_allowed_members_are_read(void **)
 {
-    (void)state;
     struct rf_snapshot snapshot;
     struct rf_address address = address_of("a");
     rf_snapshot_init(&snapshot, 1);
     for (unsigned i = 0; i < RF_PREVIOUS_NODES_MAX + 3; i++) {
         uint8_t record[RF_SNAPSHOT_RECORD_SIZE_MAX];
         char name[16];
-        (void)snprintf(name, sizeof(name), "n%u", i);
+        snprintf(name, sizeof(name), "n%u", i);
         size_t size = rf_snapshot_put_member(record, rf_slice_text(name), &address, true);
         assert_int_equal(rf_snapshot_read(&snapshot, rf_slice(record, size)), 0);
     }
@@ -255,16 +249,14 @@ static void save(struct rf_serf *serf)
     rf_serf_free(serf);
 }
 
-static int discard_saved(void **state)
+static int discard_saved(void **)
 {
-    (void)state;
     rf_snapshot_fini(&saved);
     return 0;
 }
 
-static void a_restored_node_goes_on_with_clocks_and_incarnation(void **state)
+static void a_restored_node_goes_on_with_clocks_and_incarnation(void **)
 {
-    (void)state;
     struct rf_serf *serf = node_new("me", nullptr);
     hear_intent(serf, false, "other", 40);
     struct rf_message suspect = {
@@ -288,9 +280,8 @@ static void a_restored_node_goes_on_with_clocks_and_incarnation(void **state)
     rf_serf_free(serf);
 }
 
-static void a_restored_node_is_believed_where_it_is_remembered_dead(void **state)
+static void a_restored_node_is_believed_where_it_is_remembered_dead(void **)
 {
-    (void)state;
     struct rf_serf *me = node_new("me", nullptr);
     save(me);
     struct rf_serf *other = node_new("other", nullptr);
@@ -314,9 +305,8 @@ static void a_restored_node_is_believed_where_it_is_remembered_dead(void **state
     rf_serf_free(other);
 }
 
-static void an_incarnation_at_its_end_does_not_keep_a_node_from_starting(void **state)
+static void an_incarnation_at_its_end_does_not_keep_a_node_from_starting(void **)
 {
-    (void)state;
     rf_snapshot_init(&saved, 1);
     strcpy(saved.name, "me");
     saved.incarnation = UINT32_MAX;
@@ -327,9 +317,8 @@ static void an_incarnation_at_its_end_does_not_keep_a_node_from_starting(void **
     rf_serf_free(serf);
 }
 
-static void members_alive_and_failed_are_saved_and_become_contacts(void **state)
+static void members_alive_and_failed_are_saved_and_become_contacts(void **)
 {
-    (void)state;
     struct rf_serf *serf = node_new("me", nullptr);
     hear_alive(serf, S, "alive");
     hear_alive(serf, S, "failed");
@@ -366,9 +355,8 @@ static void members_alive_and_failed_are_saved_and_become_contacts(void **state)
     assert_int_equal(saved.previous.count, 2);
 }
 
-static void a_contact_ends_as_a_member_or_by_leaving(void **state)
+static void a_contact_ends_as_a_member_or_by_leaving(void **)
 {
-    (void)state;
     struct rf_serf *serf = node_new("me", nullptr);
     hear_alive(serf, S, "a");
     hear_alive(serf, S, "b");
@@ -397,9 +385,8 @@ static size_t calls(struct rf_serf *serf, uint64_t from_ns, uint64_t until_ns)
     return count;
 }
 
-static void previous_nodes_are_contacted_and_kept_while_alone(void **state)
+static void previous_nodes_are_contacted_and_kept_while_alone(void **)
 {
-    (void)state;
     struct rf_serf *serf = node_new("me", nullptr);
     hear_alive(serf, S, "a");
     save(serf);
@@ -414,9 +401,8 @@ static void previous_nodes_are_contacted_and_kept_while_alone(void **state)
     rf_serf_free(serf);
 }
 
-static void who_is_alone_remembers_the_failed_beyond_their_time(void **state)
+static void who_is_alone_remembers_the_failed_beyond_their_time(void **)
 {
-    (void)state;
     struct rf_serf *serf = node_new("me", nullptr);
     hear_alive(serf, S, "a");
     struct rf_message dead = {
@@ -433,9 +419,8 @@ static void who_is_alone_remembers_the_failed_beyond_their_time(void **state)
     rf_serf_free(serf);
 }
 
-static void what_was_seen_before_a_restart_is_not_new_after_it(void **state)
+static void what_was_seen_before_a_restart_is_not_new_after_it(void **)
 {
-    (void)state;
     struct rf_serf *serf = node_new("me", nullptr);
     assert_true(rf_serf_event_new(serf, 20, rf_slice_text("deploy"), rf_slice(nullptr, 0)));
     assert_true(rf_serf_query_new(serf, 30, 5));

@@ -45,9 +45,8 @@ static void close_file(struct rf_snapshot_batch *last)
     file = nullptr;
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     strcpy(path, "/tmp/rf-snapshot-XXXXXX");
     if (mkdtemp(path) == nullptr || rf_data_dir_open(path, &dir, nullptr) < 0) {
         return -1;
@@ -56,9 +55,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     const char *const names[] = {"lock", "members.snapshot", "members.snapshot.new"};
     if (file != nullptr) {
         close_file(nullptr);
@@ -78,7 +76,7 @@ static struct rf_snapshot_batch *members(unsigned first, unsigned count, bool is
     size_t size = 0;
     for (unsigned i = first; i < first + count; i++) {
         char name[16];
-        (void)snprintf(name, sizeof(name), "n%u", i);
+        snprintf(name, sizeof(name), "n%u", i);
         size += rf_snapshot_put_member(bytes + size, rf_slice_text(name), &address, true);
     }
     return rf_snapshot_batch_new(bytes, size, is_whole);
@@ -94,9 +92,8 @@ static bool reaches(const struct rf_counter *counter, uint64_t value)
     return rf_counter_get(counter) >= value;
 }
 
-static void what_was_given_is_read_at_the_next_start(void **state)
+static void what_was_given_is_read_at_the_next_start(void **)
 {
-    (void)state;
     struct stat status;
     assert_int_equal(loaded.records_count, 0);
     assert_true(rf_snapshot_file_wants_full(file)); /* first of all */
@@ -114,9 +111,8 @@ static void what_was_given_is_read_at_the_next_start(void **state)
     assert_int_equal(loaded.skipped_size, 0);
 }
 
-static void a_file_that_has_doubled_is_written_anew(void **state)
+static void a_file_that_has_doubled_is_written_anew(void **)
 {
-    (void)state;
     uint64_t writes = 0;
     rf_snapshot_file_submit(file, members(0, 10, true));
     assert_true(reaches(&counters.snapshot_compactions, 1));
@@ -135,9 +131,8 @@ static void a_file_that_has_doubled_is_written_anew(void **state)
     assert_int_equal(loaded.records_count, 10);
 }
 
-static void a_full_disk_is_counted_and_a_full_snapshot_follows(void **state)
+static void a_full_disk_is_counted_and_a_full_snapshot_follows(void **)
 {
-    (void)state;
     struct rlimit before;
     assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
     rf_snapshot_file_submit(file, members(0, 3, true));
@@ -168,9 +163,8 @@ static void a_full_disk_is_counted_and_a_full_snapshot_follows(void **state)
     assert_true(reaches(&counters.snapshot_compactions, 1));
 }
 
-static void what_is_behind_the_largest_size_is_not_read(void **state)
+static void what_is_behind_the_largest_size_is_not_read(void **)
 {
-    (void)state;
     rf_snapshot_file_submit(file, members(0, 3, true));
     close_file(nullptr);
     int fd = openat(dir.fd, "members.snapshot", O_WRONLY | O_CLOEXEC);
@@ -182,15 +176,14 @@ static void what_is_behind_the_largest_size_is_not_read(void **state)
     assert_uint_in_range(loaded.skipped_size, 1, RF_SNAPSHOT_SIZE_MAX);
 }
 
-static void a_directory_is_locked_by_one_process_and_names_its_process(void **state)
+static void a_directory_is_locked_by_one_process_and_names_its_process(void **)
 {
-    (void)state;
     struct rf_data_dir other;
     struct rf_error err = {};
     char expected[128];
-    (void)snprintf(expected, sizeof(expected),
-                   "data directory '%s' is in use by process %ld: each registry needs its own",
-                   path, (long)getpid());
+    snprintf(expected, sizeof(expected),
+             "data directory '%s' is in use by process %ld: each registry needs its own", path,
+             (long)getpid());
     assert_int_equal(rf_data_dir_open(path, &other, &err), -EBUSY);
     assert_string_equal(err.text, expected);
     assert_int_equal(rf_data_dir_open("/nowhere/at/all", &other, &err), -ENOENT);
@@ -199,9 +192,8 @@ static void a_directory_is_locked_by_one_process_and_names_its_process(void **st
 }
 
 /* The file lists three members that the node no longer knows, because their events were lost. */
-static void lost_events_make_the_node_save_a_full_snapshot(void **state)
+static void lost_events_make_the_node_save_a_full_snapshot(void **)
 {
-    (void)state;
     rf_snapshot_file_submit(file, members(0, 3, true));
     assert_true(reaches(&counters.snapshot_compactions, 1));
     static struct rf_gossip gossip = {.name = "self"};

@@ -30,9 +30,8 @@ static struct rf_snapshot_batch *one_member(void)
     return rf_snapshot_batch_new(bytes, size, true);
 }
 
-static void what_there_is_no_memory_to_read_is_not_taken_for_nothing(void **state)
+static void what_there_is_no_memory_to_read_is_not_taken_for_nothing(void **)
 {
-    (void)state;
     char path[] = "/tmp/rf-snapshot-XXXXXX";
     struct rf_snapshot loaded;
     struct rf_snapshot_file *file = nullptr;

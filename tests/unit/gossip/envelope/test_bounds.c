@@ -26,9 +26,8 @@ static int stream_verdict(const struct rf_envelope *envelope, const uint8_t *dat
     return code;
 }
 
-static void counts_above_their_limits_are_refused_and_reserve_nothing(void **state)
+static void counts_above_their_limits_are_refused_and_reserve_nothing(void **)
 {
-    (void)state;
     static const struct rf_envelope plain;
     static const struct {
         uint8_t type;
@@ -52,9 +51,8 @@ static void counts_above_their_limits_are_refused_and_reserve_nothing(void **sta
 }
 
 /* Sealed with a random key, which only this test has. */
-static void an_envelope_holds_a_message(void **state)
+static void an_envelope_holds_a_message(void **)
 {
-    (void)state;
     static struct rf_packet packet;
     const uint64_t key[2] = {rf_random_seed(), rf_random_seed()};
     struct rf_envelope envelope = {};
@@ -80,9 +78,8 @@ static void an_envelope_holds_a_message(void **state)
     rf_keyring_free(envelope.keyring);
 }
 
-static void decompression_gives_at_least_one_byte(void **state)
+static void decompression_gives_at_least_one_byte(void **)
 {
-    (void)state;
     static struct rf_lzw_workspace workspace;
     for (size_t size = 0; size <= 1; size++) {
         uint8_t codes[16];

@@ -39,9 +39,8 @@ static void wrap(uint8_t *data, size_t *size, bool compress)
     *size = packer.size;
 }
 
-static void messages_nested_to_the_limit_come_out_and_no_deeper(void **state)
+static void messages_nested_to_the_limit_come_out_and_no_deeper(void **)
 {
-    (void)state;
     for (int kinds = 0; kinds < 1 << (RF_PACKET_DEPTH_MAX + 1); kinds++) {
         uint8_t data[4096];
         size_t size = sizeof(nack);
@@ -63,9 +62,8 @@ static void messages_nested_to_the_limit_come_out_and_no_deeper(void **state)
     }
 }
 
-static void bad_parts_are_counted_and_the_others_come(void **state)
+static void bad_parts_are_counted_and_the_others_come(void **)
 {
-    (void)state;
     static const uint8_t crc_inside[] = {RF_MESSAGE_HAS_CRC, 0, 0, 0, 0, 1};
     static const uint8_t label_inside[] = {RF_MESSAGE_HAS_LABEL, 1, 'x', 11};
     const struct rf_slice parts[] = {
@@ -97,9 +95,8 @@ static void bad_parts_are_counted_and_the_others_come(void **state)
 }
 
 /* A part that decompresses beyond the packet's budget is dropped; uncompressed siblings stay. */
-static void packets_decompress_to_no_more_than_their_limit(void **state)
+static void packets_decompress_to_no_more_than_their_limit(void **)
 {
-    (void)state;
     size_t plain_size = RF_PACKET_PLAIN_MAX / 2 + 1;
     uint8_t *zeros = calloc(1, plain_size);
     static uint8_t packed[32768];
@@ -129,9 +126,8 @@ static void packets_decompress_to_no_more_than_their_limit(void **state)
 }
 
 /* Below what a packet may hold, and far above what gossip compresses to. */
-static void packets_are_not_unpacked_beyond_a_ratio(void **state)
+static void packets_are_not_unpacked_beyond_a_ratio(void **)
 {
-    (void)state;
     static uint8_t zeros[2 * RF_PACKET_RATIO_FREE_SIZE] = {RF_MESSAGE_USER};
     static uint8_t data[2048];
     for (size_t size = RF_PACKET_RATIO_FREE_SIZE; size <= sizeof(zeros); size *= 2) {
@@ -146,9 +142,8 @@ static void packets_are_not_unpacked_beyond_a_ratio(void **state)
     }
 }
 
-static void empty_and_oversized_datagrams_are_refused(void **state)
+static void empty_and_oversized_datagrams_are_refused(void **)
 {
-    (void)state;
     static uint8_t data[RF_PACKET_SIZE_MAX + 1];
     assert_int_equal(rf_packet_open(&packet, &plain_envelope, data, 0), RF_EMALFORMED);
     assert_int_equal(rf_packet_open(&packet, &plain_envelope, data, sizeof(data)), RF_EMALFORMED);
@@ -164,9 +159,8 @@ static int seal(const struct rf_envelope *envelope, const struct rf_packet_optio
                           size_max);
 }
 
-static void plaintext_is_taken_with_keys_only_if_incoming_is_not_verified(void **state)
+static void plaintext_is_taken_with_keys_only_if_incoming_is_not_verified(void **)
 {
-    (void)state;
     struct cluster cluster;
     cluster_init(&cluster, "K32", false);
     assert_true(rf_packet_open(&packet, &cluster.envelope, nack, sizeof(nack)) < 0);
@@ -184,9 +178,8 @@ static void plaintext_is_taken_with_keys_only_if_incoming_is_not_verified(void *
     cluster_fini(&cluster);
 }
 
-static void labels_must_be_ours_or_absent_behind_a_proxy(void **state)
+static void labels_must_be_ours_or_absent_behind_a_proxy(void **)
 {
-    (void)state;
     struct cluster cluster;
     cluster_init(&cluster, "K16", true);
     uint8_t data[128];
@@ -209,9 +202,8 @@ static void labels_must_be_ours_or_absent_behind_a_proxy(void **state)
     cluster_fini(&cluster);
 }
 
-static void sealing_needs_exactly_the_space_that_it_uses(void **state)
+static void sealing_needs_exactly_the_space_that_it_uses(void **)
 {
-    (void)state;
     for (int variant = 0; variant < 32; variant++) {
         struct cluster cluster;
         cluster_init(&cluster, variant & 1 ? "K24" : nullptr, (variant & 2) != 0);
@@ -232,9 +224,8 @@ static void sealing_needs_exactly_the_space_that_it_uses(void **state)
     }
 }
 
-static void nonces_are_never_the_same(void **state)
+static void nonces_are_never_the_same(void **)
 {
-    (void)state;
     struct cluster cluster;
     cluster_init(&cluster, "K32", false);
     const struct rf_packet_options options = {};
@@ -248,9 +239,8 @@ static void nonces_are_never_the_same(void **state)
 
 /* ---- key ring ---- */
 
-static void keyring_keeps_its_order_and_never_loses_the_primary(void **state)
+static void keyring_keeps_its_order_and_never_loses_the_primary(void **)
 {
-    (void)state;
     struct rf_keyring *keyring;
     assert_int_equal(rf_keyring_new(&keyring, nullptr), 0);
     assert_int_equal(rf_keyring_count(nullptr), 0);
@@ -282,9 +272,8 @@ static void keyring_keeps_its_order_and_never_loses_the_primary(void **state)
     rf_keyring_free(nullptr);
 }
 
-static void keyring_refuses_other_sizes_and_too_many_keys(void **state)
+static void keyring_refuses_other_sizes_and_too_many_keys(void **)
 {
-    (void)state;
     struct rf_keyring *keyring;
     uint8_t key[33] = {};
     struct rf_error err = {};
@@ -304,9 +293,8 @@ static void keyring_refuses_other_sizes_and_too_many_keys(void **state)
     rf_keyring_free(keyring);
 }
 
-static void any_key_of_the_ring_opens_and_only_the_primary_seals(void **state)
+static void any_key_of_the_ring_opens_and_only_the_primary_seals(void **)
 {
-    (void)state;
     struct cluster one;
     struct cluster both;
     cluster_init(&one, "K16B", false);
@@ -329,9 +317,8 @@ static void any_key_of_the_ring_opens_and_only_the_primary_seals(void **state)
 
 /* The version byte is not authenticated: sealed as version 1 with padding of our choice, then
  * called version 0. */
-static void padding_that_lies_is_refused(void **state)
+static void padding_that_lies_is_refused(void **)
 {
-    (void)state;
     struct cluster cluster;
     cluster_init(&cluster, "K16", false);
     static const struct {

@@ -21,9 +21,8 @@ static bool see(struct rf_replay *replay, uint64_t number)
     return rf_replay_is_new(replay, nonce);
 }
 
-static void a_nonce_is_new_once(void **state)
+static void a_nonce_is_new_once(void **)
 {
-    (void)state;
     struct rf_replay replay;
     rf_replay_init(&replay, ENTRIES, 7);
     for (uint64_t i = 0; i < ENTRIES; i++) {
@@ -33,9 +32,8 @@ static void a_nonce_is_new_once(void **state)
     rf_replay_fini(&replay);
 }
 
-static void the_last_nonces_are_always_known(void **state)
+static void the_last_nonces_are_always_known(void **)
 {
-    (void)state;
     struct rf_replay replay;
     rf_replay_init(&replay, ENTRIES, 7);
     for (uint64_t i = 0; i < 10 * ENTRIES; i++) {
@@ -47,9 +45,8 @@ static void the_last_nonces_are_always_known(void **state)
     rf_replay_fini(&replay);
 }
 
-static void what_is_twice_as_old_is_removed_and_memory_stays(void **state)
+static void what_is_twice_as_old_is_removed_and_memory_stays(void **)
 {
-    (void)state;
     struct rf_replay replay;
     rf_replay_init(&replay, ENTRIES, 7);
     for (uint64_t i = 0; i < 100 * ENTRIES; i++) {

@@ -27,9 +27,8 @@ static void open_parser(const struct rf_envelope *envelope, enum rf_stream_role 
     rf_stream_parser_init(&parser, envelope, role);
 }
 
-static int close_parser(void **state)
+static int close_parser(void **)
 {
-    (void)state;
     rf_stream_parser_fini(&parser);
     return 0;
 }
@@ -63,9 +62,8 @@ static bool is_good_stream(const struct vector *vector)
            (vector_has(vector, ".reply") || strncmp(vector->name, "neg-", 4) != 0);
 }
 
-static void streams_fed_byte_by_byte_end_with_their_last_byte(void **state)
+static void streams_fed_byte_by_byte_end_with_their_last_byte(void **)
 {
-    (void)state;
     int count = 0;
     for (struct vector *at = nullptr; (at = vectors_next("", at)) != nullptr;) {
         if (!is_good_stream(at)) {
@@ -86,9 +84,8 @@ static void streams_fed_byte_by_byte_end_with_their_last_byte(void **state)
     assert_int_equal(count, 19 + 18 + 3);
 }
 
-static void streams_cut_anywhere_ask_for_more_and_go_on_with_the_rest(void **state)
+static void streams_cut_anywhere_ask_for_more_and_go_on_with_the_rest(void **)
 {
-    (void)state;
     for (struct vector *at = nullptr; (at = vectors_next("", at)) != nullptr;) {
         if (!is_good_stream(at)) {
             continue;
@@ -106,9 +103,8 @@ static void streams_cut_anywhere_ask_for_more_and_go_on_with_the_rest(void **sta
     vectors_free();
 }
 
-static void bytes_behind_the_message_are_ignored(void **state)
+static void bytes_behind_the_message_are_ignored(void **)
 {
-    (void)state;
     uint8_t data[64];
     struct rf_packer packer = rf_packer(data, sizeof(data));
     assert_true(rf_user_msg_encode(rf_slice_text("hello"), &packer) > 0);
@@ -120,9 +116,8 @@ static void bytes_behind_the_message_are_ignored(void **state)
     rf_stream_parser_fini(&parser);
 }
 
-static void lengths_reserve_no_memory(void **state)
+static void lengths_reserve_no_memory(void **)
 {
-    (void)state;
     struct cluster cluster;
     cluster_init(&cluster, "K32", false);
     /* A frame of 20 MiB; a user message of 20 MiB; a push/pull of a million nodes. */
@@ -143,9 +138,8 @@ static void lengths_reserve_no_memory(void **state)
     cluster_fini(&cluster);
 }
 
-static void lengths_above_their_limits_are_refused_at_once(void **state)
+static void lengths_above_their_limits_are_refused_at_once(void **)
 {
-    (void)state;
     struct cluster cluster;
     cluster_init(&cluster, "K32", false);
     static const uint8_t frame[] = {0x0a, 0x01, 0x40, 0x00, 0x01};
@@ -170,9 +164,8 @@ static void lengths_above_their_limits_are_refused_at_once(void **state)
     assert_int_equal(verdict(&packer), RF_EMALFORMED);
 }
 
-static void more_nodes_than_the_bytes_can_hold_are_refused(void **state)
+static void more_nodes_than_the_bytes_can_hold_are_refused(void **)
 {
-    (void)state;
     struct rf_lzw_workspace workspace;
     uint8_t data[64];
     uint8_t wrapped[128];
@@ -215,9 +208,8 @@ static void pack_compress(struct rf_packer *packer, size_t filler_size)
     rf_pack_uint(packer, 0);
 }
 
-static void compress_takes_its_fields_in_any_order_and_unknown_ones(void **state)
+static void compress_takes_its_fields_in_any_order_and_unknown_ones(void **)
 {
-    (void)state;
     static uint8_t data[2 * RF_STREAM_FIELD_MAX];
     struct rf_packer packer = rf_packer(data, sizeof(data));
     pack_compress(&packer, 100);
@@ -242,9 +234,8 @@ static void compress_takes_its_fields_in_any_order_and_unknown_ones(void **state
     assert_int_equal(verdict(&packer), 1);
 }
 
-static void the_size_limit_is_checked_before_decompression(void **state)
+static void the_size_limit_is_checked_before_decompression(void **)
 {
-    (void)state;
     static struct rf_lzw_workspace workspace;
     size_t size = (size_t)RF_STREAM_PLAIN_MAX + 1;
     uint8_t *zeros = calloc(1, size);
@@ -262,9 +253,8 @@ static void the_size_limit_is_checked_before_decompression(void **state)
 }
 
 /* What is inside counts with what it is in, and what would be too much is never held. */
-static void streams_hold_no_more_than_they_may(void **state)
+static void streams_hold_no_more_than_they_may(void **)
 {
-    (void)state;
     struct cluster cluster;
     cluster_init(&cluster, "K32", false);
     static struct rf_lzw_workspace workspace;
@@ -308,9 +298,8 @@ static void streams_hold_no_more_than_they_may(void **state)
 }
 
 /* 2 MiB of zeros in 2 KiB: below every limit of size, and far above what states compress to. */
-static void streams_are_not_unpacked_beyond_a_ratio(void **state)
+static void streams_are_not_unpacked_beyond_a_ratio(void **)
 {
-    (void)state;
     static struct rf_lzw_workspace workspace;
     static const size_t sizes[] = {RF_STREAM_RATIO_FREE_SIZE / 2, 2 * RF_STREAM_RATIO_FREE_SIZE};
     for (size_t i = 0; i < 2; i++) {
@@ -339,9 +328,8 @@ static struct rf_push_node_state node_named(const char *name)
     };
 }
 
-static void nodes_above_a_limit_are_passed_over_and_the_others_stay(void **state)
+static void nodes_above_a_limit_are_passed_over_and_the_others_stay(void **)
 {
-    (void)state;
     static char long_name[RF_GOSSIP_NAME_SIZE_MAX + 2];
     memset(long_name, 'n', RF_GOSSIP_NAME_SIZE_MAX + 1);
     static uint8_t long_meta[RF_META_SIZE_MAX + 1];
@@ -376,9 +364,8 @@ static void nodes_above_a_limit_are_passed_over_and_the_others_stay(void **state
     assert_int_equal(dropped_count, 3);
 }
 
-static void only_the_types_of_the_role_are_taken(void **state)
+static void only_the_types_of_the_role_are_taken(void **)
 {
-    (void)state;
     static const struct {
         const char *vector;
         int verdicts[3]; /* of request, reply to push/pull, reply to ping */
@@ -400,9 +387,8 @@ static void only_the_types_of_the_role_are_taken(void **state)
     vectors_free();
 }
 
-static void labels_are_for_requests_and_must_be_ours(void **state)
+static void labels_are_for_requests_and_must_be_ours(void **)
 {
-    (void)state;
     struct cluster cluster;
     cluster_init(&cluster, nullptr, true);
     static struct rf_lzw_workspace workspace;
@@ -427,9 +413,8 @@ static void labels_are_for_requests_and_must_be_ours(void **state)
     cluster_fini(&cluster);
 }
 
-static void plaintext_is_taken_with_keys_only_if_incoming_is_not_verified(void **state)
+static void plaintext_is_taken_with_keys_only_if_incoming_is_not_verified(void **)
 {
-    (void)state;
     struct cluster cluster;
     cluster_init(&cluster, "K16", false);
     uint8_t data[32];
@@ -442,9 +427,8 @@ static void plaintext_is_taken_with_keys_only_if_incoming_is_not_verified(void *
     cluster_fini(&cluster);
 }
 
-static void sealing_needs_exactly_the_space_that_it_uses(void **state)
+static void sealing_needs_exactly_the_space_that_it_uses(void **)
 {
-    (void)state;
     static struct rf_lzw_workspace workspace;
     uint8_t message[600];
     memset(message, 'm', sizeof(message));

@@ -21,9 +21,8 @@ static int feed_in_pieces(struct rf_stream_parser *parser, const struct vector *
     return rc;
 }
 
-static void streams_without_memory_are_closed_without_a_word(void **state)
+static void streams_without_memory_are_closed_without_a_word(void **)
 {
-    (void)state;
     struct vector *vector = vectors_find("stream-pushpull-200nodes");
     struct vector *layered = vectors_find("stream-pushpull-label-compressed-enc-v1");
     struct vector *cases[] = {vector, layered};
@@ -51,9 +50,8 @@ static void streams_without_memory_are_closed_without_a_word(void **state)
     vectors_free();
 }
 
-static void keyring_without_memory_says_so(void **state)
+static void keyring_without_memory_says_so(void **)
 {
-    (void)state;
     struct rf_keyring *keyring = nullptr;
     struct rf_error err = {};
     failing_alloc_in = 1;

@@ -59,9 +59,8 @@ static void look(struct rf_advertise *location, const char *expected)
     }
 }
 
-static void an_address_with_a_host_stays_as_it_is(void **state)
+static void an_address_with_a_host_stays_as_it_is(void **)
 {
-    (void)state;
     network(DEVICE("eth0") ADDRESS("eth0", "10.0.0.5/24"));
     const char *const given[] = {"example.org:80", "10.0.0.9:80", "127.0.0.1:80", "no address"};
     for (size_t i = 0; i < sizeof(given) / sizeof(given[0]); i++) {
@@ -71,9 +70,8 @@ static void an_address_with_a_host_stays_as_it_is(void **state)
     }
 }
 
-static void a_network_that_comes_late_is_noticed(void **state)
+static void a_network_that_comes_late_is_noticed(void **)
 {
-    (void)state;
     network("");
     struct rf_advertise location = place_with(":80", "127.0.0.1:80");
     look(&location, nullptr);
@@ -82,9 +80,8 @@ static void a_network_that_comes_late_is_noticed(void **state)
     look(&location, nullptr);
 }
 
-static void an_address_stays_as_long_as_the_host_has_it(void **state)
+static void an_address_stays_as_long_as_the_host_has_it(void **)
 {
-    (void)state;
     network(DEVICE("eth0") ADDRESS("eth0", "10.0.0.5/24") "ip route add default via 10.0.0.1 && ");
     struct rf_advertise location = place_with("0.0.0.0:80", "10.0.0.5:80");
     /* Another way out, as a VPN is. */
@@ -100,9 +97,8 @@ static void count_lost(void *context, enum rf_log_level level, const char *line)
     *(int *)context += level == RF_LOG_WARN && strstr(line, "address_lost") != nullptr;
 }
 
-static void that_only_loopback_is_left_is_warned_of_once(void **state)
+static void that_only_loopback_is_left_is_warned_of_once(void **)
 {
-    (void)state;
     int count = 0;
     const struct rf_log log = {.level_max = RF_LOG_WARN, .write = count_lost, .context = &count};
     uint8_t meta[RF_META_SIZE_MAX];
@@ -123,9 +119,8 @@ static void that_only_loopback_is_left_is_warned_of_once(void **state)
     }
 }
 
-static void a_bridge_does_not_stand_in_while_the_network_is_away(void **state)
+static void a_bridge_does_not_stand_in_while_the_network_is_away(void **)
 {
-    (void)state;
     network(DEVICE("docker0") ADDRESS("docker0", "172.17.0.1/16"));
     network(DEVICE("eth0") ADDRESS("eth0", "10.0.0.5/24") "ip route add default via 10.0.0.1 && ");
     struct rf_advertise location = place_with(":80", "10.0.0.5:80");
@@ -135,9 +130,8 @@ static void a_bridge_does_not_stand_in_while_the_network_is_away(void **state)
     look(&location, "10.0.0.6:80");
 }
 
-static void tags_that_fit_only_without_a_host_are_refused(void **state)
+static void tags_that_fit_only_without_a_host_are_refused(void **)
 {
-    (void)state;
     char text[RF_META_SIZE_MAX - 16];
     memset(text, 'x', sizeof(text));
     const struct rf_tag tags[] = {{rf_slice_text("a"), rf_slice(text, sizeof(text))},
@@ -156,9 +150,8 @@ static void tags_that_fit_only_without_a_host_are_refused(void **state)
     assert_int_equal(location.meta_size, 0);
 }
 
-int main(int argc, char **argv)
+int main(int, char **argv)
 {
-    (void)argc;
     own_network_enter(argv);
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(an_address_with_a_host_stays_as_it_is, own_network_clear),

@@ -23,9 +23,8 @@ static void override(struct rf_gossip_settings *settings, enum rf_gossip_setting
     settings->is_set[setting] = true;
 }
 
-static void profiles_have_the_constants_of_memberlist(void **state)
+static void profiles_have_the_constants_of_memberlist(void **)
 {
-    (void)state;
     const struct {
         enum rf_gossip_profile profile;
         uint64_t tcp, probe, timeout, gossip, push_pull, dead;
@@ -62,9 +61,8 @@ static void profiles_have_the_constants_of_memberlist(void **state)
     }
 }
 
-static void settings_that_are_not_set_leave_the_profile_alone(void **state)
+static void settings_that_are_not_set_leave_the_profile_alone(void **)
 {
-    (void)state;
     const struct rf_gossip_settings none = {};
     for (int profile = RF_GOSSIP_LAN; profile <= RF_GOSSIP_LOCAL; profile++) {
         struct rf_serf_config expected;
@@ -77,9 +75,8 @@ static void settings_that_are_not_set_leave_the_profile_alone(void **state)
     }
 }
 
-static void every_setting_goes_to_one_place_and_has_a_range(void **state)
+static void every_setting_goes_to_one_place_and_has_a_range(void **)
 {
-    (void)state;
     for (size_t i = 0; i < RF_GOSSIP_SETTINGS_COUNT; i++) {
         const struct rf_gossip_setting_info *info = &rf_gossip_settings_info[i];
         struct rf_gossip_settings settings = {};
@@ -116,9 +113,8 @@ static void every_setting_goes_to_one_place_and_has_a_range(void **state)
     }
 }
 
-static void settings_that_do_not_go_together_are_refused(void **state)
+static void settings_that_do_not_go_together_are_refused(void **)
 {
-    (void)state;
     struct rf_gossip_settings settings = {};
     struct rf_error err = {};
     struct rf_serf_config config = {.members_max = 77};
@@ -138,9 +134,8 @@ static void settings_that_do_not_go_together_are_refused(void **state)
         "gossip option reconnect-timeout=29999ms must be at least reconnect-interval=30s");
 }
 
-static void profiles_are_told_by_name(void **state)
+static void profiles_are_told_by_name(void **)
 {
-    (void)state;
     enum rf_gossip_profile profile = RF_GOSSIP_LAN;
     struct rf_error err = {};
     assert_int_equal(rf_gossip_profile_parse("wan", &profile, nullptr), 0);
@@ -149,9 +144,8 @@ static void profiles_are_told_by_name(void **state)
     assert_string_equal(err.text, "profile 'moon': expected lan, wan or local");
 }
 
-static void leaving_is_given_the_time_that_its_settings_say(void **state)
+static void leaving_is_given_the_time_that_its_settings_say(void **)
 {
-    (void)state;
     struct rf_gossip_settings settings = {};
     assert_int_equal(rf_gossip_settings_leave_ms(&settings, RF_GOSSIP_LAN), 12000);
     override(&settings, RF_SETTING_broadcast_timeout, 60000);

@@ -35,7 +35,7 @@ static void begin(const char *const *seeds, size_t seeds_count, unsigned known_c
     for (unsigned i = 0; i < known_count; i++) {
         struct rf_address address = {.ip = {10, 0, 1, (uint8_t)i}, .ip_size = 4, .port = 7946};
         char name[16];
-        (void)snprintf(name, sizeof(name), "n%u", i);
+        snprintf(name, sizeof(name), "n%u", i);
         assert_int_equal(
             rf_previous_nodes_put(&snapshot.previous, rf_slice_text(name), &address, true), 0);
     }
@@ -50,9 +50,8 @@ static void begin(const char *const *seeds, size_t seeds_count, unsigned known_c
     rf_joiner_begin(&joiner, S, &own, &own, -1, &no_log, &counters, serf, 7);
 }
 
-static int end(void **state)
+static int end(void **)
 {
-    (void)state;
     rf_joiner_fini(&joiner);
     rf_serf_free(serf);
     serf = nullptr;
@@ -184,9 +183,8 @@ static bool is_quiet(uint64_t now_ns)
 static const char *const one_seed[] = {"10.0.1.1:7946"};
 static const char *const two_seeds[] = {"10.0.1.1:7946", "10.0.1.2:7946"};
 
-static void a_join_whose_result_was_lost_is_tried_again(void **state)
+static void a_join_whose_result_was_lost_is_tried_again(void **)
 {
-    (void)state;
     begin(one_seed, 1, 0);
     assert_int_equal(wait_for_try(0), S);
     rf_joiner_lost(&joiner, S);
@@ -195,9 +193,8 @@ static void a_join_whose_result_was_lost_is_tried_again(void **state)
     assert_uint_in_range(wait_for_try(0), S + 1, 3 * S);
 }
 
-static void a_silent_seed_keeps_no_other_from_being_tried_again(void **state)
+static void a_silent_seed_keeps_no_other_from_being_tried_again(void **)
 {
-    (void)state;
     begin(two_seeds, 2, 0);
     uint64_t now_ns = S;
     for (size_t i = 0; i < 5; i++) {
@@ -213,9 +210,8 @@ static void a_silent_seed_keeps_no_other_from_being_tried_again(void **state)
     assert_true(joiner.is_settled); /* nor from being enough */
 }
 
-static void a_seed_that_has_not_worked_is_tried_on_after_others_did(void **state)
+static void a_seed_that_has_not_worked_is_tried_on_after_others_did(void **)
 {
-    (void)state;
     begin(two_seeds, 2, 0);
     assert_int_equal(wait_for_try(1), S);
     hear_alive(S, "n1", 1, 1);
@@ -230,9 +226,8 @@ static void a_seed_that_has_not_worked_is_tried_on_after_others_did(void **state
 }
 
 /* However long it was away, up to half a minute: within 5 s of its return. */
-static void a_seed_that_went_is_found_soon_after_its_return(void **state)
+static void a_seed_that_went_is_found_soon_after_its_return(void **)
 {
-    (void)state;
     begin(two_seeds, 2, 0);
     assert_int_equal(wait_for_try(1), S);
     hear_alive(S, "n1", 1, 1);
@@ -261,9 +256,8 @@ static void a_seed_that_went_is_found_soon_after_its_return(void **state)
     assert_true(is_quiet(before_ns));
 }
 
-static void without_a_registry_a_seed_is_tried_every_second_even_if_it_is_silent(void **state)
+static void without_a_registry_a_seed_is_tried_every_second_even_if_it_is_silent(void **)
 {
-    (void)state;
     begin(one_seed, 1, 0);
     assert_int_equal(wait_for_try(0), S);
     hear_registry(S, "registry", 1);
@@ -289,9 +283,8 @@ static void without_a_registry_a_seed_is_tried_every_second_even_if_it_is_silent
     }
 }
 
-static void a_seed_that_answers_while_it_leaves_is_tried_until_it_is_back(void **state)
+static void a_seed_that_answers_while_it_leaves_is_tried_until_it_is_back(void **)
 {
-    (void)state;
     begin(one_seed, 1, 0);
     assert_int_equal(wait_for_try(0), S);
     hear_alive(S, "registry", 1, 1);
@@ -316,9 +309,8 @@ static void a_seed_that_answers_while_it_leaves_is_tried_until_it_is_back(void *
 }
 
 /* Its list does not have it as a member any more, so we never hear of it. */
-static void a_seed_that_was_leaving_when_we_joined_is_tried_until_it_is_back(void **state)
+static void a_seed_that_was_leaving_when_we_joined_is_tried_until_it_is_back(void **)
 {
-    (void)state;
     begin(one_seed, 1, 0);
     assert_int_equal(wait_for_try(0), S);
     hear_alive(S, "service", 2, 1);
@@ -336,10 +328,8 @@ static void a_seed_that_was_leaving_when_we_joined_is_tried_until_it_is_back(voi
 }
 
 /* As behind a forwarded port: whoever answers there announces another address. */
-static void
-a_seed_that_answers_elsewhere_is_called_seldom_and_soon_when_it_may_have_gone(void **state)
+static void a_seed_that_answers_elsewhere_is_called_seldom_and_soon_when_it_may_have_gone(void **)
 {
-    (void)state;
     begin(one_seed, 1, 0);
     assert_int_equal(wait_for_try(0), S);
     hear_alive(S, "registry", 77, 1);
@@ -362,9 +352,8 @@ a_seed_that_answers_elsewhere_is_called_seldom_and_soon_when_it_may_have_gone(vo
     assert_uint_in_range(wait_for_try(0) - now_ns, 1, 2 * S);
 }
 
-static void a_seed_whose_end_was_lost_is_tried_again(void **state)
+static void a_seed_whose_end_was_lost_is_tried_again(void **)
 {
-    (void)state;
     static const char *const seeds[] = {"10.0.1.1:7946", "10.0.1.2:7946", "10.0.0.1:7946"};
     begin(seeds, 3, 0);
     assert_int_equal(wait_for_try(0), S);
@@ -382,15 +371,14 @@ static void a_seed_whose_end_was_lost_is_tried_again(void **state)
 }
 
 /* One that gets through tells the others, so all together need not try more often. */
-static void the_nodes_of_a_large_cluster_take_turns(void **state)
+static void the_nodes_of_a_large_cluster_take_turns(void **)
 {
-    (void)state;
     constexpr int NODES = 1000;
     begin(one_seed, 1, 0);
     assert_int_equal(wait_for_try(0), S);
     for (unsigned i = 1; i < NODES; i++) {
         char name[16];
-        (void)snprintf(name, sizeof(name), "n%u", i);
+        snprintf(name, sizeof(name), "n%u", i);
         hear_alive(S, name, i, 1);
     }
     answer(S, 0, 1, 0);
@@ -416,11 +404,9 @@ static void the_nodes_of_a_large_cluster_take_turns(void **state)
 
 static atomic_uint name_first; /* the name leads to this one and the next */
 
-static int resolve_two(const struct rf_host_port *host_port, struct rf_address *addresses,
-                       int addresses_max, struct rf_error *err)
+static int resolve_two(const struct rf_host_port *, struct rf_address *addresses, int addresses_max,
+                       struct rf_error *)
 {
-    (void)host_port;
-    (void)err;
     assert_true(addresses_max >= 2);
     addresses[0] = address_of(atomic_load(&name_first));
     addresses[1] = address_of(atomic_load(&name_first) + 1);
@@ -442,9 +428,8 @@ static uint64_t wait_for_lookup(void)
     return now_ns;
 }
 
-static void each_address_of_a_name_is_joined_and_the_name_followed_where_it_leads(void **state)
+static void each_address_of_a_name_is_joined_and_the_name_followed_where_it_leads(void **)
 {
-    (void)state;
     static const char *const seeds[] = {"registries.test:9800"};
     begin(seeds, 1, 0);
     int wake_fd = eventfd(0, EFD_CLOEXEC);
@@ -514,9 +499,8 @@ static size_t refuse_all(uint64_t now_ns, bool called[256])
     return count;
 }
 
-static void the_known_are_called_without_any_seed_more_of_them_each_time(void **state)
+static void the_known_are_called_without_any_seed_more_of_them_each_time(void **)
 {
-    (void)state;
     bool called[256] = {false};
     const size_t expected[] = {3, 6, 12, 16, 3};
     uint64_t now_ns = S;
@@ -545,17 +529,15 @@ static void the_known_are_called_without_any_seed_more_of_them_each_time(void **
 
 /* ---- whether we have joined ---- */
 
-static void a_node_without_seeds_has_joined(void **state)
+static void a_node_without_seeds_has_joined(void **)
 {
-    (void)state;
     begin(nullptr, 0, 0);
     assert_true(joiner.has_joined);
     assert_int_equal(rf_joiner_deadline_ns(&joiner), UINT64_MAX);
 }
 
-static void a_node_whose_seeds_are_itself_has_joined(void **state)
+static void a_node_whose_seeds_are_itself_has_joined(void **)
 {
-    (void)state;
     static const char *const seeds[] = {"10.0.0.1:7946", "10.0.1.1:7946"};
     begin(seeds, 2, 0);
     assert_int_equal(wait_for_try(1), S);
@@ -568,9 +550,8 @@ static void a_node_whose_seeds_are_itself_has_joined(void **state)
     assert_int_equal(joiner.seeds[1].state, RF_SEED_IDLE); /* it is known now */
 }
 
-static void a_node_has_joined_when_a_seed_has_let_it_and_stays_so(void **state)
+static void a_node_has_joined_when_a_seed_has_let_it_and_stays_so(void **)
 {
-    (void)state;
     static const char *const seeds[] = {"10.0.0.1:7946", "10.0.1.1:7946"};
     begin(seeds, 2, 0);
     assert_int_equal(wait_for_try(1), S);

@@ -7,16 +7,14 @@
 
 #include <cmocka.h>
 
-static void count_line(void *context, enum rf_log_level level, const char *line)
+static void count_line(void *context, enum rf_log_level level, const char *)
 {
-    (void)line;
     unsigned *counts = context;
     counts[level]++;
 }
 
-static void a_burst_of_joins_hides_no_warning(void **state)
+static void a_burst_of_joins_hides_no_warning(void **)
 {
-    (void)state;
     unsigned counts[RF_LOG_DEBUG + 1] = {};
     struct rf_gossip *gossip = calloc(1, sizeof(*gossip));
     assert_non_null(gossip);

@@ -14,9 +14,8 @@
 static const struct rf_address v4[] = {
     {{10, 0, 0, 1}, 4, 1}, {{10, 0, 0, 2}, 4, 1}, {{10, 0, 0, 3}, 4, 1}};
 
-static void a_name_counts_as_many_until_its_lookup_ends(void **state)
+static void a_name_counts_as_many_until_its_lookup_ends(void **)
 {
-    (void)state;
     struct rf_seed_nodes nodes = {.is_unresolved = true};
     assert_int_equal(rf_seed_nodes_unknown_count(&nodes), RF_LOOKUP_ADDRESSES_MAX);
     rf_seed_nodes_resolved(&nodes, nullptr, 0);
@@ -27,9 +26,8 @@ static void a_name_counts_as_many_until_its_lookup_ends(void **state)
     assert_int_equal(rf_seed_nodes_unknown_count(&nodes), 3);
 }
 
-static void only_the_larger_family_counts(void **state)
+static void only_the_larger_family_counts(void **)
 {
-    (void)state;
     const struct rf_address both[] = {v4[0], {{0xfd, [15] = 1}, 16, 1}, v4[1]};
     struct rf_seed_nodes nodes = {};
     rf_seed_nodes_resolved(&nodes, both, 3);
@@ -39,9 +37,8 @@ static void only_the_larger_family_counts(void **state)
     assert_int_equal(rf_seed_nodes_unknown_count(&nodes), 1);
 }
 
-static void a_registry_that_moves_displaces_no_other(void **state)
+static void a_registry_that_moves_displaces_no_other(void **)
 {
-    (void)state;
     struct rf_seed_nodes nodes = {};
     rf_seed_nodes_resolved(&nodes, v4, 2);
     rf_seed_nodes_identify(&nodes, (struct rf_seed_target){v4[0], 7});

@@ -136,9 +136,8 @@ static void meet_after(size_t later, uint64_t after_ns)
     meet();
 }
 
-static void the_younger_ends_by_a_millisecond(void **state)
+static void the_younger_ends_by_a_millisecond(void **)
 {
-    (void)state;
     for (size_t later = 0; later < 2; later++) {
         meet_after(later, MS);
         assert_true(twins[later].has_lost);
@@ -146,9 +145,8 @@ static void the_younger_ends_by_a_millisecond(void **state)
     }
 }
 
-static void of_equal_ages_the_smaller_address_stays(void **state)
+static void of_equal_ages_the_smaller_address_stays(void **)
 {
-    (void)state;
     for (size_t later = 0; later < 2; later++) {
         meet_after(later, 0);
         assert_true(twins[1].has_lost);
@@ -170,24 +168,21 @@ static void meet_an_older(enum manner manner, bool has_company)
     meet();
 }
 
-static void nobody_ends_for_a_node_that_does_not_answer(void **state)
+static void nobody_ends_for_a_node_that_does_not_answer(void **)
 {
-    (void)state;
     meet_an_older(IS_SILENT, false);
     assert_false(twins[0].has_lost);
 }
 
-static void a_serf_agent_counts_as_the_younger(void **state)
+static void a_serf_agent_counts_as_the_younger(void **)
 {
-    (void)state;
     meet_an_older(IS_SERF, false);
     assert_false(twins[0].has_lost);
 }
 
 /* The agent gets the votes of its cluster, and would never end. */
-static void a_newcomer_in_the_cluster_of_a_serf_agent_ends(void **state)
+static void a_newcomer_in_the_cluster_of_a_serf_agent_ends(void **)
 {
-    (void)state;
     meet_an_older(IS_SERF, true);
     assert_true(twins[0].has_lost);
 }

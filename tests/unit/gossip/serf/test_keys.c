@@ -39,32 +39,28 @@ static int start(bool is_encrypted)
     return rf_serf_new(&config, 9, now_ns, &serf, nullptr);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     own_name = "me";
     return start(true);
 }
 
-static int setup_plain(void **state)
+static int setup_plain(void **)
 {
-    (void)state;
     own_name = "me";
     return start(false);
 }
 
-static int setup_long_name(void **state)
+static int setup_long_name(void **)
 {
-    (void)state;
     static char name[RF_SWIM_OWN_NAME_SIZE_MAX + 1];
     memset(name, 'm', RF_SWIM_OWN_NAME_SIZE_MAX);
     own_name = name;
     return start(true);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     rf_serf_check(serf);
     rf_serf_free(serf);
     return 0;
@@ -201,9 +197,8 @@ static void assert_text(struct rf_slice text, const char *expected)
 
 /* ---- what the cluster asks of us ---- */
 
-static void each_change_is_asked_of_the_driver_and_its_answer_sent(void **state)
+static void each_change_is_asked_of_the_driver_and_its_answer_sent(void **)
 {
-    (void)state;
     static const struct {
         const char *name;
         enum rf_key_op op;
@@ -226,9 +221,8 @@ static void each_change_is_asked_of_the_driver_and_its_answer_sent(void **state)
     }
 }
 
-static void what_the_driver_could_not_do_is_answered_with_its_words(void **state)
+static void what_the_driver_could_not_do_is_answered_with_its_words(void **)
 {
-    (void)state;
     key_query("_serf_remove-key", 1, rf_slice(key_16, 16));
     uint64_t id = seen_first(RF_OUTPUT_KEY_REQUEST)->request_id;
     struct rf_serf_key_result result = {.is_done = false, .message = "the disk is full"};
@@ -238,9 +232,8 @@ static void what_the_driver_could_not_do_is_answered_with_its_words(void **state
     assert_text(answered().message, "the disk is full");
 }
 
-static void a_list_tells_every_key_as_base64_and_the_primary_one(void **state)
+static void a_list_tells_every_key_as_base64_and_the_primary_one(void **)
 {
-    (void)state;
     key_query("_serf_list-keys", 1, rf_slice(nullptr, 0));
     uint64_t id = seen_first(RF_OUTPUT_KEY_REQUEST)->request_id;
     assert_int_equal(seen_first(RF_OUTPUT_KEY_REQUEST)->key_op, RF_KEY_LIST);
@@ -287,9 +280,8 @@ static void a_list_of_as_many_keys_as_there_can_be_fits_into_an_answer(void **st
     assert_int_equal(seen_first(RF_OUTPUT_PACKET)->bytes_size, 1 + 264 + RF_KEYS_MAX * 47);
 }
 
-static void without_encryption_the_serf_layer_answers_by_itself(void **state)
+static void without_encryption_the_serf_layer_answers_by_itself(void **)
 {
-    (void)state;
     key_query("_serf_use-key", 1, rf_slice(key_16, 16));
     assert_int_equal(seen_count(RF_OUTPUT_KEY_REQUEST), 0);
     assert_false(answered().result);
@@ -299,9 +291,8 @@ static void without_encryption_the_serf_layer_answers_by_itself(void **state)
     assert_text(answered().message, "Keyring is empty (encryption not enabled)");
 }
 
-static void a_query_without_a_key_request_in_it_is_answered_as_failed(void **state)
+static void a_query_without_a_key_request_in_it_is_answered_as_failed(void **)
 {
-    (void)state;
     const struct rf_serf_message query = {.type = RF_SERF_QUERY,
                                           .query = {.ltime = 3,
                                                     .id = 1,
@@ -315,9 +306,8 @@ static void a_query_without_a_key_request_in_it_is_answered_as_failed(void **sta
     assert_false(answered().result);
 }
 
-static void requests_beyond_the_limit_are_refused_and_slots_come_back(void **state)
+static void requests_beyond_the_limit_are_refused_and_slots_come_back(void **)
 {
-    (void)state;
     uint64_t ids[RF_SERF_KEY_REQUESTS_MAX];
     for (uint32_t i = 0; i < RF_SERF_KEY_REQUESTS_MAX; i++) {
         key_query("_serf_install-key", i, rf_slice(key_16, 16));
@@ -334,9 +324,8 @@ static void requests_beyond_the_limit_are_refused_and_slots_come_back(void **sta
     assert_int_equal(seen_count(RF_OUTPUT_KEY_REQUEST), 1);
 }
 
-static void a_repeated_query_asks_for_nothing_again(void **state)
+static void a_repeated_query_asks_for_nothing_again(void **)
 {
-    (void)state;
     key_query("_serf_install-key", 1, rf_slice(key_16, 16));
     assert_int_equal(seen_count(RF_OUTPUT_KEY_REQUEST), 1);
     key_query("_serf_install-key", 1, rf_slice(key_16, 16));
@@ -380,9 +369,8 @@ static void answer(uint64_t ask_id, const char *from, bool is_ack)
     deliver(&message);
 }
 
-static void alone_we_answer_ourselves_without_the_network(void **state)
+static void alone_we_answer_ourselves_without_the_network(void **)
 {
-    (void)state;
     uint64_t id = ask_list(0);
     assert_int_equal(seen_count(RF_OUTPUT_RESPONSE), 1); /* our acknowledgement */
     assert_true(seen_first(RF_OUTPUT_RESPONSE)->is_ack);
@@ -399,9 +387,8 @@ static void alone_we_answer_ourselves_without_the_network(void **state)
     assert_int_equal(seen.items[1].code, 0);
 }
 
-static void an_ask_ends_when_all_have_answered(void **state)
+static void an_ask_ends_when_all_have_answered(void **)
 {
-    (void)state;
     hear_alive("a");
     hear_alive("b");
     assert_int_equal(rf_serf_responders_count(serf), 3);
@@ -425,9 +412,8 @@ static void an_ask_ends_when_all_have_answered(void **state)
     assert_int_equal(seen.count, 0);
 }
 
-static void an_ask_ends_when_its_time_is_up(void **state)
+static void an_ask_ends_when_its_time_is_up(void **)
 {
-    (void)state;
     hear_alive("a");
     uint64_t id = ask_list(0);
     uint64_t deadline_ns = rf_serf_own_queries_deadline_ns(serf);
@@ -446,9 +432,8 @@ static void an_ask_ends_when_its_time_is_up(void **state)
     assert_int_equal(rf_serf_own_queries_deadline_ns(serf), UINT64_MAX);
 }
 
-static void a_query_of_ours_says_where_to_answer_and_wants_acknowledgements(void **state)
+static void a_query_of_ours_says_where_to_answer_and_wants_acknowledgements(void **)
 {
-    (void)state;
     hear_alive("a");
     (void)ask_list(2);
     const struct rf_broadcast_queue *queue = &serf->swim->user_queues[RF_QUEUE_QUERIES];
@@ -467,9 +452,8 @@ static void a_query_of_ours_says_where_to_answer_and_wants_acknowledgements(void
     assert_true(is_out);
 }
 
-static void asks_beyond_the_limit_or_while_leaving_are_refused(void **state)
+static void asks_beyond_the_limit_or_while_leaving_are_refused(void **)
 {
-    (void)state;
     hear_alive("a");
     for (int i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
         (void)ask_list(0);
@@ -495,9 +479,8 @@ static void asks_beyond_the_limit_or_while_leaving_are_refused(void **state)
     assert_int_equal(rf_serf_send_query(serf, now_ns, &question, &id, &err), -ESHUTDOWN);
 }
 
-static void answers_of_a_thousand_are_told_apart(void **state)
+static void answers_of_a_thousand_are_told_apart(void **)
 {
-    (void)state;
     for (int i = 0; i < 999; i++) {
         char name[16];
         snprintf(name, sizeof(name), "n%03d", i);

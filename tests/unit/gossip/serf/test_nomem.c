@@ -100,9 +100,8 @@ static void hear_dead(struct rf_serf *serf, const char *name)
 }
 
 /* Gossip repeats messages, and the SWIM layer ignores the duplicates. */
-static void what_a_node_says_is_known_of_the_member_when_there_is_memory_again(void **state)
+static void what_a_node_says_is_known_of_the_member_when_there_is_memory_again(void **)
 {
-    (void)state;
     for (uint32_t known = 0; known <= 1; known++) {
         bool has_failed = true;
         for (size_t number = 1; has_failed; number++) {
@@ -145,9 +144,8 @@ static size_t make_state(uint8_t *bytes, size_t size)
     return packer.size;
 }
 
-static void who_has_left_elsewhere_is_never_taken_for_one_that_joins(void **state)
+static void who_has_left_elsewhere_is_never_taken_for_one_that_joins(void **)
 {
-    (void)state;
     uint8_t bytes[256];
     struct rf_slice body = rf_slice(bytes, make_state(bytes, sizeof(bytes)));
     struct rf_stream_message message = {.type = RF_MESSAGE_PUSH_PULL,
@@ -192,9 +190,8 @@ static struct rf_serf *start_with_another(void)
 }
 
 /* Who is told to prune us does so, if it does not hear of us within six seconds. */
-static void that_we_are_here_is_said_against_a_leave_when_there_is_memory_again(void **state)
+static void that_we_are_here_is_said_against_a_leave_when_there_is_memory_again(void **)
 {
-    (void)state;
     bool has_failed = true;
     for (size_t number = 1; has_failed; number++) {
         struct rf_serf *serf = start_with_another();
@@ -212,9 +209,8 @@ static void that_we_are_here_is_said_against_a_leave_when_there_is_memory_again(
     }
 }
 
-static void who_leaves_says_so_when_there_is_memory_again(void **state)
+static void who_leaves_says_so_when_there_is_memory_again(void **)
 {
-    (void)state;
     for (int step = 0; step <= 1; step++) {
         bool has_failed = true;
         for (size_t number = 1; has_failed; number++) {
@@ -237,9 +233,8 @@ static void who_leaves_says_so_when_there_is_memory_again(void **state)
     }
 }
 
-static void a_force_leave_that_is_not_broadcast_is_reported(void **state)
+static void a_force_leave_that_is_not_broadcast_is_reported(void **)
 {
-    (void)state;
     bool has_failed = true;
     for (size_t number = 1; has_failed; number++) {
         struct rf_serf *serf = start_with_another();
@@ -264,9 +259,8 @@ static void a_force_leave_that_is_not_broadcast_is_reported(void **state)
 }
 
 /* Nobody can have answered a question that was not asked, and it is asked again. */
-static void a_name_is_not_lost_by_a_vote_that_there_was_no_memory_to_call(void **state)
+static void a_name_is_not_lost_by_a_vote_that_there_was_no_memory_to_call(void **)
 {
-    (void)state;
     bool has_failed = true;
     for (size_t number = 1; has_failed; number++) {
         struct rf_serf *serf = start_with_another();

@@ -30,9 +30,8 @@ static struct rf_address address_of(const char *name)
     return (struct rf_address){.ip = {10, 0, 0, (uint8_t)name[0]}, .ip_size = 4, .port = 7946};
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     struct rf_serf_config config;
     rf_serf_config_init(&config, RF_GOSSIP_LAN);
     config.swim.name = "me";
@@ -41,9 +40,8 @@ static int setup(void **state)
     return rf_serf_new(&config, 9, now_ns, &serf, nullptr);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     rf_serf_free(serf);
     return 0;
 }
@@ -124,9 +122,8 @@ static void wait_until(uint64_t until_ns)
 
 /* ---- force-leave ---- */
 
-static void a_failed_member_that_is_force_left_has_left_and_others_are_told(void **state)
+static void a_failed_member_that_is_force_left_has_left_and_others_are_told(void **)
 {
-    (void)state;
     struct rf_error err = {};
     hear_alive("a", 1);
     hear_alive("b", 1);
@@ -147,9 +144,8 @@ static void a_failed_member_that_is_force_left_has_left_and_others_are_told(void
     assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_PENDING);
 }
 
-static void without_others_a_force_leave_completes_at_once(void **state)
+static void without_others_a_force_leave_completes_at_once(void **)
 {
-    (void)state;
     hear_alive("b", 1);
     hear_dead("b", "b2");
     assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", true, nullptr), 0);
@@ -157,9 +153,8 @@ static void without_others_a_force_leave_completes_at_once(void **state)
     assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_SENT);
 }
 
-static void an_intent_that_nobody_can_be_sent_is_late_after_the_time_it_has(void **state)
+static void an_intent_that_nobody_can_be_sent_is_late_after_the_time_it_has(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_alive("b", 1);
     hear_dead("b", "a");
@@ -174,9 +169,8 @@ static void an_intent_that_nobody_can_be_sent_is_late_after_the_time_it_has(void
     assert_status("b", RF_SERF_LEFT);
 }
 
-static void a_member_that_refutes_is_alive_again(void **state)
+static void a_member_that_refutes_is_alive_again(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     assert_int_equal(rf_serf_force_leave(serf, now_ns, "a", false, nullptr), 0);
     assert_status("a", RF_SERF_LEAVING);
@@ -184,9 +178,8 @@ static void a_member_that_refutes_is_alive_again(void **state)
     assert_status("a", RF_SERF_ALIVE);
 }
 
-static void a_member_found_dead_after_a_force_leave_has_left(void **state)
+static void a_member_found_dead_after_a_force_leave_has_left(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_alive("b", 1);
     assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", false, nullptr), 0);
@@ -194,9 +187,8 @@ static void a_member_found_dead_after_a_force_leave_has_left(void **state)
     assert_status("b", RF_SERF_LEFT);
 }
 
-static void a_rejected_force_leave_is_named_and_changes_nothing(void **state)
+static void a_rejected_force_leave_is_named_and_changes_nothing(void **)
 {
-    (void)state;
     struct rf_error err = {};
     hear_alive("a", 1);
     uint64_t time_before = serf->member_time;
@@ -271,9 +263,8 @@ static void answer_probe(struct rf_slice payload)
     fail_msg("no probe");
 }
 
-static void acks_have_no_payload(void **state)
+static void acks_have_no_payload(void **)
 {
-    (void)state;
     struct rf_message message;
     size_t size;
     hear_alive("a", 1);
@@ -289,9 +280,8 @@ static void acks_have_no_payload(void **state)
     assert_int_equal(message.ack.payload.size, 0);
 }
 
-static void an_ack_with_all_that_rides_on_it_keeps_the_packets_size(void **state)
+static void an_ack_with_all_that_rides_on_it_keeps_the_packets_size(void **)
 {
-    (void)state;
     struct rf_message message;
     size_t size = 0;
     hear_alive("a", 1);
@@ -309,9 +299,8 @@ static void an_ack_with_all_that_rides_on_it_keeps_the_packets_size(void **state
                          serf->swim->config.packet_size + 7);
 }
 
-static void the_payload_of_an_ack_is_ignored(void **state)
+static void the_payload_of_an_ack_is_ignored(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     for (int i = 0; i < 5; i++) {
         answer_probe(rf_slice_text(i % 2 == 0 ? "whatever" : nullptr));

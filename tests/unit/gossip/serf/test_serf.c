@@ -27,9 +27,8 @@ static struct rf_address address_of(const char *name)
     return (struct rf_address){.ip = {10, 0, 0, (uint8_t)name[0]}, .ip_size = 4, .port = 7946};
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     static const uint8_t meta[] = {0xff, 0x82, 0xa5, 'g', 'r', 'o', 'u', 'p',  0xa3, 'w', 'e',
                                    'b',  0xa5, 'p',  'a', 'r', 'e', 'n', 0xa2, 'w',  ')'};
     struct rf_serf_config config;
@@ -43,9 +42,8 @@ static int setup(void **state)
     return rf_serf_new(&config, 9, now_ns, &serf, nullptr);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     rf_serf_free(serf);
     return 0;
 }
@@ -136,9 +134,8 @@ static size_t queued(int queue_index)
 
 /* ---- members and intents ---- */
 
-static void clocks_follow_what_they_see_and_never_wrap(void **state)
+static void clocks_follow_what_they_see_and_never_wrap(void **)
 {
-    (void)state;
     uint64_t clock = 1;
     rf_clock_witness(&clock, 0);
     assert_int_equal(clock, 1);
@@ -151,9 +148,8 @@ static void clocks_follow_what_they_see_and_never_wrap(void **state)
     assert_true(clock == UINT64_MAX);
 }
 
-static void out_of_range_times_do_not_move_a_clock(void **state)
+static void out_of_range_times_do_not_move_a_clock(void **)
 {
-    (void)state;
     hear_intent(false, "a", UINT64_MAX);
     assert_int_equal(serf->member_time, 1);
     assert_int_equal(serf->stats.serf_dropped_out_of_range, 1);
@@ -163,9 +159,8 @@ static void out_of_range_times_do_not_move_a_clock(void **state)
     assert_true(serf->member_time == (UINT64_C(1) << 63) + 11);
 }
 
-static void member_transitions_are_those_of_serf(void **state)
+static void member_transitions_are_those_of_serf(void **)
 {
-    (void)state;
     enum step { ALIVE, ALIVE_AGAIN, DEAD, LEFT, JOIN_INTENT, LEAVE_INTENT };
     static const struct {
         const char *what;
@@ -215,9 +210,8 @@ static void member_transitions_are_those_of_serf(void **state)
     }
 }
 
-static void intents_that_are_not_newer_are_ignored_and_not_passed_on(void **state)
+static void intents_that_are_not_newer_are_ignored_and_not_passed_on(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_intent(false, "a", 5);
     assert_int_equal(queued(RF_QUEUE_INTENTS), 1);
@@ -231,18 +225,16 @@ static void intents_that_are_not_newer_are_ignored_and_not_passed_on(void **stat
     assert_int_equal(serf->member_time, 6);
 }
 
-static void a_leave_intent_about_us_is_refuted(void **state)
+static void a_leave_intent_about_us_is_refuted(void **)
 {
-    (void)state;
     hear_intent(true, "me", 30);
     assert_int_equal(status("me"), RF_SERF_ALIVE);
     assert_int_equal(queued(RF_QUEUE_INTENTS), 1); /* our join, not their leave */
     assert_true(rf_serf_member(serf, rf_slice_text("me"))->status_ltime > 30);
 }
 
-static void recent_intents_are_bounded_and_expire(void **state)
+static void recent_intents_are_bounded_and_expire(void **)
 {
-    (void)state;
     static const char *const names[] = {"n1", "n2", "n3", "n4", "n5"};
     for (size_t i = 0; i < 5; i++) {
         hear_intent(true, names[i], 9);
@@ -255,9 +247,8 @@ static void recent_intents_are_bounded_and_expire(void **state)
     assert_int_equal(wait_until(now_ns + 61 * S, RF_OUTPUT_NOTICE), 0);
 }
 
-static void force_leave_with_prune_removes_a_failed_member(void **state)
+static void force_leave_with_prune_removes_a_failed_member(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_dead("a", "z");
     struct rf_serf_message message = {
@@ -268,9 +259,8 @@ static void force_leave_with_prune_removes_a_failed_member(void **state)
 }
 
 /* A push/pull that outruns gossip raises the time of a leave to that of the prune that follows. */
-static void a_prune_of_the_time_of_the_leave_that_is_known_counts(void **state)
+static void a_prune_of_the_time_of_the_leave_that_is_known_counts(void **)
 {
-    (void)state;
     struct rf_serf_message message = {
         .type = RF_SERF_LEAVE, .leave = {.ltime = 9, .node = rf_slice_text("a"), .prune = true}};
     hear_alive("a", 1);
@@ -296,9 +286,8 @@ static void a_prune_of_the_time_of_the_leave_that_is_known_counts(void **state)
 }
 
 /* This node is never removed, so each copy would count again. */
-static void a_prune_of_the_time_of_our_own_leave_is_not_passed_on(void **state)
+static void a_prune_of_the_time_of_our_own_leave_is_not_passed_on(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     assert_int_equal(rf_serf_leave(serf, now_ns, nullptr), 0);
     for (uint64_t end_ns = now_ns + 20 * S; status("me") != RF_SERF_LEFT && now_ns < end_ns;) {
@@ -325,9 +314,8 @@ static void hear_event(uint64_t ltime, const char *name)
     (void)drain(RF_OUTPUT_PACKET);
 }
 
-static void user_events_are_passed_on_once(void **state)
+static void user_events_are_passed_on_once(void **)
 {
-    (void)state;
     hear_event(7, "deploy");
     hear_event(7, "deploy");
     assert_int_equal(queued(RF_QUEUE_EVENTS), 1);
@@ -356,9 +344,8 @@ static void hear_large_events(void)
     }
 }
 
-static void user_events_evicted_from_a_full_buffer_are_not_new_again(void **state)
+static void user_events_evicted_from_a_full_buffer_are_not_new_again(void **)
 {
-    (void)state;
     hear_event(1, "small");
     hear_large_events();
     assert_true(serf->stats.serf_dropped_limit > 0);
@@ -401,9 +388,8 @@ static size_t ask(const struct rf_serf_query *query, struct rf_serf_query_respon
     return count;
 }
 
-static void queries_are_acked_on_request_and_passed_on_once(void **state)
+static void queries_are_acked_on_request_and_passed_on_once(void **)
 {
-    (void)state;
     struct rf_serf_query_response response;
     struct rf_serf_query query = query_of("deploy", 1);
     assert_int_equal(ask(&query, &response), 0);
@@ -435,9 +421,8 @@ static bool tag_filter_matches(const char *tag, const char *expr)
                                  rf_slice(self->meta, self->meta_size));
 }
 
-static void tag_filters_match_by_regular_expression_and_doubts_do_not(void **state)
+static void tag_filters_match_by_regular_expression_and_doubts_do_not(void **)
 {
-    (void)state;
     static const struct {
         const char *tag;
         const char *expr;
@@ -469,9 +454,8 @@ static void tag_filters_match_by_regular_expression_and_doubts_do_not(void **sta
 }
 
 /* Each of these expressions would match "web". */
-static void tag_filters_have_a_limit_of_repetitions(void **state)
+static void tag_filters_have_a_limit_of_repetitions(void **)
 {
-    (void)state;
 #define SIXTEEN "a?b?c?d?e?f?g?h?i?j?k?l?m?n?o?p?"
     assert_true(tag_filter_matches("group", SIXTEEN "web"));
     assert_false(tag_filter_matches("group", SIXTEEN "q?web"));
@@ -479,9 +463,8 @@ static void tag_filters_have_a_limit_of_repetitions(void **state)
     assert_false(tag_filter_matches("group", "(w)+(e)+(b)+"));
 }
 
-static void filters_have_a_size_limit(void **state)
+static void filters_have_a_size_limit(void **)
 {
-    (void)state;
     uint8_t bytes[4096];
     uint8_t filter[64];
     struct rf_packer packer = rf_packer(filter, sizeof(filter));
@@ -503,9 +486,8 @@ static void filters_have_a_size_limit(void **state)
     assert_false(rf_serf_filters_match(rf_packer_slice(&list), me, meta));
 }
 
-static void a_query_for_others_is_only_passed_on(void **state)
+static void a_query_for_others_is_only_passed_on(void **)
 {
-    (void)state;
     static const uint8_t filters[] = {0x91, 0xa7, 0, 0x91, 0xa4, 'o', 't', 'h', 'r'};
     struct rf_serf_query_response response;
     struct rf_serf_query query = query_of("deploy", 1);
@@ -517,9 +499,8 @@ static void a_query_for_others_is_only_passed_on(void **state)
 }
 
 /* The first filter of each query selects no node, so that no receiver would act on it. */
-static void malformed_queries_are_not_passed_on(void **state)
+static void malformed_queries_are_not_passed_on(void **)
 {
-    (void)state;
     static const uint8_t nobody[] = {0x91, 0xa2, 0, 0x90};
     static const uint8_t empty_raw[] = {0x92, 0xa2, 0, 0x90, 0xa0};
     static const uint8_t nil[] = {0x92, 0xa2, 0, 0x90, 0xc0};
@@ -539,9 +520,8 @@ static void malformed_queries_are_not_passed_on(void **state)
     assert_int_equal(serf->stats.serf_dropped_malformed, 5);
 }
 
-static void only_answers_are_relayed(void **state)
+static void only_answers_are_relayed(void **)
 {
-    (void)state;
     struct rf_serf_message message = {.type = RF_SERF_RELAY,
                                       .relay = {.dest = address_of("q"),
                                                 .dest_name = rf_slice_text("q"),
@@ -551,9 +531,8 @@ static void only_answers_are_relayed(void **state)
     assert_int_equal(serf->stats.serf_dropped_malformed, 1);
 }
 
-static void key_queries_are_answered_that_there_is_no_keyring(void **state)
+static void key_queries_are_answered_that_there_is_no_keyring(void **)
 {
-    (void)state;
     struct rf_serf_query_response response;
     struct rf_serf_query query = query_of("_serf_install-key", 1);
     query.payload = rf_slice_text("\x07\x81\xa3Key\xa1k");
@@ -565,9 +544,8 @@ static void key_queries_are_answered_that_there_is_no_keyring(void **state)
     assert_true(message.key_response.message.size > 0);
 }
 
-static void conflict_queries_are_answered_with_the_member(void **state)
+static void conflict_queries_are_answered_with_the_member(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     struct rf_serf_query_response response;
     struct rf_serf_message message;
@@ -588,9 +566,8 @@ static void conflict_queries_are_answered_with_the_member(void **state)
     assert_int_equal(ask(&query, &response), 0);
 }
 
-static void a_relay_is_sent_on_to_its_destination(void **state)
+static void a_relay_is_sent_on_to_its_destination(void **)
 {
-    (void)state;
     struct rf_serf_message message = {.type = RF_SERF_RELAY,
                                       .relay = {.dest = address_of("q"),
                                                 .dest_name = rf_slice_text("q"),
@@ -609,9 +586,8 @@ static void a_relay_is_sent_on_to_its_destination(void **state)
 
 /* ---- leaving, reaping, reconnecting, name conflicts ---- */
 
-static void members_that_failed_are_reaped_after_a_day(void **state)
+static void members_that_failed_are_reaped_after_a_day(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_dead("a", "z");
     now_ns += 86400 * S;
@@ -627,9 +603,8 @@ static void members_that_failed_are_reaped_after_a_day(void **state)
     assert_int_equal(serf->stats.reaped, 1);
 }
 
-static void tombstones_are_reaped_after_a_day(void **state)
+static void tombstones_are_reaped_after_a_day(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_alive("b", 1);
     hear_intent(true, "a", 7);
@@ -648,9 +623,8 @@ static void tombstones_are_reaped_after_a_day(void **state)
     assert_int_equal(stats.reaped, 1);
 }
 
-static void a_full_table_evicts_its_oldest_tombstone_and_never_a_live_member(void **state)
+static void a_full_table_evicts_its_oldest_tombstone_and_never_a_live_member(void **)
 {
-    (void)state;
     serf->config.members_max = 4;
     hear_alive("a", 1);
     hear_alive("b", 1);
@@ -673,9 +647,8 @@ static void a_full_table_evicts_its_oldest_tombstone_and_never_a_live_member(voi
     assert_int_equal(serf->stats.serf_dropped_limit, 3);
 }
 
-static void failed_members_are_called_again(void **state)
+static void failed_members_are_called_again(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_dead("a", "z");
     now_ns += 30 * S;
@@ -684,9 +657,8 @@ static void failed_members_are_called_again(void **state)
     assert_int_equal(serf->stats.reconnects, 1);
 }
 
-static void what_a_peer_says_makes_no_line_of_its_own(void **state)
+static void what_a_peer_says_makes_no_line_of_its_own(void **)
 {
-    (void)state;
     struct rf_address address = address_of("a");
     uint64_t join_id;
     assert_int_equal(rf_serf_join(serf, now_ns, &address, 1, &join_id, nullptr), 0);
@@ -746,16 +718,14 @@ static void conflict_among_two(void)
     name_is_contested();
 }
 
-static void silence_takes_no_name_away(void **state)
+static void silence_takes_no_name_away(void **)
 {
-    (void)state;
     conflict_among_two();
     assert_int_equal(names_lost(), 0);
 }
 
-static void one_vote_of_two_takes_no_name_away(void **state)
+static void one_vote_of_two_takes_no_name_away(void **)
 {
-    (void)state;
     conflict_among_two();
     hear_vote("a", "x");
     hear_vote("a", "x");
@@ -776,21 +746,18 @@ static size_t names_lost_to_a_majority(int code)
     return drain(RF_OUTPUT_NAME_LOST);
 }
 
-static void a_majority_takes_the_name_away(void **state)
+static void a_majority_takes_the_name_away(void **)
 {
-    (void)state;
     assert_int_equal(names_lost_to_a_majority(0), 1);
 }
 
-static void a_majority_for_a_process_that_has_ended_takes_no_name_away(void **state)
+static void a_majority_for_a_process_that_has_ended_takes_no_name_away(void **)
 {
-    (void)state;
     assert_int_equal(names_lost_to_a_majority(-ETIMEDOUT), 0);
 }
 
-static void only_living_members_vote_and_one_for_each_address(void **state)
+static void only_living_members_vote_and_one_for_each_address(void **)
 {
-    (void)state;
     static const char *const names[] = {"a", "b", "c", "zz", "zzz", "zzzz"};
     for (size_t i = 0; i < 6; i++) {
         hear_alive(names[i], 1); /* those with z are at one address */
@@ -807,9 +774,8 @@ static void only_living_members_vote_and_one_for_each_address(void **state)
 }
 
 /* The other takes a status time for that of a join: 7 would make the leave of time 7 look old. */
-static void a_push_pull_does_not_outrun_a_leave_that_is_on_its_way(void **state)
+static void a_push_pull_does_not_outrun_a_leave_that_is_on_its_way(void **)
 {
-    (void)state;
     static const uint8_t told[] = {0xa1, 'a', 6};
     hear_alive("a", 1);
     hear_intent(true, "a", 7);
@@ -827,14 +793,13 @@ static void a_push_pull_does_not_outrun_a_leave_that_is_on_its_way(void **state)
     assert_true(is_told);
 }
 
-static void push_pulls_carry_old_departed_members_in_turn(void **state)
+static void push_pulls_carry_old_departed_members_in_turn(void **)
 {
-    (void)state;
     constexpr int COUNT = 1024;
     constexpr int TURNS = 8;
     char name[16];
     for (int i = 0; i < COUNT; i++) {
-        (void)snprintf(name, sizeof(name), "gone-%04d", i);
+        snprintf(name, sizeof(name), "gone-%04d", i);
         hear_alive(name, 1);
         hear_intent(true, name, 7);
         hear_dead(name, name);
@@ -849,7 +814,7 @@ static void push_pulls_carry_old_departed_members_in_turn(void **state)
         assert_int_equal(rf_serf_make_push_pull(serf, false, &bytes, &size), 0);
         assert_true(size < 4096);
         for (int i = 0; i < COUNT; i++) {
-            (void)snprintf(name, sizeof(name), "gone-%04d", i);
+            snprintf(name, sizeof(name), "gone-%04d", i);
             counts[i] += memmem(bytes, size, name, strlen(name)) != nullptr;
         }
         free(bytes);
@@ -860,9 +825,8 @@ static void push_pulls_carry_old_departed_members_in_turn(void **state)
     }
 }
 
-static void new_tags_go_straight_to_the_registries(void **state)
+static void new_tags_go_straight_to_the_registries(void **)
 {
-    (void)state;
     static const char tags[] = "\xff\x81\xa5group\xaeregistry-group";
     struct rf_message alive = {.type = RF_MESSAGE_ALIVE,
                                .alive = {.incarnation = 1,
@@ -886,9 +850,8 @@ static void new_tags_go_straight_to_the_registries(void **state)
 }
 
 /* The intent of the one that took too long is still being sent when the next begins. */
-static void a_force_leave_that_timed_out_does_not_end_the_next(void **state)
+static void a_force_leave_that_timed_out_does_not_end_the_next(void **)
 {
-    (void)state;
     for (char name[] = "a"; name[0] <= 'k'; name[0]++) {
         hear_alive(name, 1);
     }
@@ -1000,9 +963,8 @@ static void hear_push_pull(struct rf_serf_push_pull push_pull)
 }
 
 /* It may be faster than the intent, which comes later and says nothing new then. */
-static void a_leave_of_ours_that_a_push_pull_brings_is_refuted_once(void **state)
+static void a_leave_of_ours_that_a_push_pull_brings_is_refuted_once(void **)
 {
-    (void)state;
     uint8_t bytes[256];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     rf_pack_map(&packer, 1);
@@ -1019,9 +981,8 @@ static void a_leave_of_ours_that_a_push_pull_brings_is_refuted_once(void **state
 }
 
 /* 20 MiB of events that are all the same would else be compared for seconds. */
-static void a_push_pull_brings_no_more_events_than_fit(void **state)
+static void a_push_pull_brings_no_more_events_than_fit(void **)
 {
-    (void)state;
     constexpr int EVENTS_MAX = RF_SERF_EVENT_SLOTS * RF_SERF_SLOT_EVENTS_MAX;
     constexpr int COUNT = EVENTS_MAX + 10;
     static uint8_t bytes[COUNT * 32];
@@ -1039,9 +1000,8 @@ static void a_push_pull_brings_no_more_events_than_fit(void **state)
 }
 
 /* Names that have left are collected first: 5 million of them, in 20 MiB, would take 270 MiB. */
-static void a_push_pull_with_more_left_members_than_are_remembered_is_not_taken(void **state)
+static void a_push_pull_with_more_left_members_than_are_remembered_is_not_taken(void **)
 {
-    (void)state;
     static const char *const names[] = {"a", "b", "c"};
     uint8_t bytes[256];
     hear_alive("a", 1);
@@ -1063,9 +1023,8 @@ static void a_push_pull_with_more_left_members_than_are_remembered_is_not_taken(
 
 /* Go peers take and tell names of any length: one such member must not make us deaf for the rest.
  */
-static void a_push_pull_with_a_name_that_is_too_long_tells_of_the_others(void **state)
+static void a_push_pull_with_a_name_that_is_too_long_tells_of_the_others(void **)
 {
-    (void)state;
     uint8_t bytes[2048];
     char name[RF_GOSSIP_NAME_SIZE_MAX + 1];
     memset(name, 'x', sizeof(name));
@@ -1097,9 +1056,8 @@ static void a_push_pull_with_a_name_that_is_too_long_tells_of_the_others(void **
 
 /* With its join intent it would look as if it had come back, and then failed; nor does who is
  * joined know of a leave that was announced before, or knows of later ones from a former life. */
-static void a_join_that_ends_while_leaving_ends_in_a_leave(void **state)
+static void a_join_that_ends_while_leaving_ends_in_a_leave(void **)
 {
-    (void)state;
     struct rf_serf *other = serf_of("other");
     const struct rf_address peer = address_of("other");
     uint64_t join_id;
@@ -1110,9 +1068,8 @@ static void a_join_that_ends_while_leaving_ends_in_a_leave(void **state)
     ends_as_left(other);
 }
 
-static void a_further_join_that_ends_while_leaving_takes_no_leave_back(void **state)
+static void a_further_join_that_ends_while_leaving_takes_no_leave_back(void **)
 {
-    (void)state;
     struct rf_serf *other = serf_of("other");
     const struct rf_address peer = address_of("other");
     uint64_t join_id;
@@ -1124,9 +1081,8 @@ static void a_further_join_that_ends_while_leaving_takes_no_leave_back(void **st
     ends_as_left(other);
 }
 
-static void leaving_refuses_what_no_longer_makes_sense(void **state)
+static void leaving_refuses_what_no_longer_makes_sense(void **)
 {
-    (void)state;
     struct rf_address address = address_of("a");
     uint64_t join_id;
     hear_alive("a", 1);

@@ -30,9 +30,8 @@ static struct rf_address address_of(const char *name)
     return (struct rf_address){.ip = {10, 0, 0, (uint8_t)name[0]}, .ip_size = 4, .port = 7946};
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     struct rf_serf_config config;
     rf_serf_config_init(&config, RF_GOSSIP_LAN);
     config.swim.name = "mine";
@@ -41,9 +40,8 @@ static int setup(void **state)
     return rf_serf_new(&config, 9, now_ns, &serf, nullptr);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     rf_serf_free(serf);
     return 0;
 }
@@ -103,9 +101,8 @@ static struct rf_message ping_of(const struct rf_address *source)
     return ping;
 }
 
-static void acks_go_to_the_source_of_a_packet_or_to_a_member(void **state)
+static void acks_go_to_the_source_of_a_packet_or_to_a_member(void **)
 {
-    (void)state;
     hear_alive("a");
     struct rf_address member = address_of("a");
     struct rf_message ping = ping_of(&victim);
@@ -138,9 +135,8 @@ static struct rf_message alive_of(const char *name, const struct rf_address *add
 }
 
 /* One packet may say it thousands of times, compressed, and a push/pull a million times. */
-static void what_an_input_says_again_and_again_is_answered_once(void **state)
+static void what_an_input_says_again_and_again_is_answered_once(void **)
 {
-    (void)state;
     hear_alive("a");
     const struct rf_address address = address_of("a");
     const struct rf_message stale_update = alive_of("a", &address);
@@ -160,9 +156,8 @@ static void what_an_input_says_again_and_again_is_answered_once(void **state)
     }
 }
 
-static void further_pings_of_a_packet_get_no_more_bytes_than_it_had(void **state)
+static void further_pings_of_a_packet_get_no_more_bytes_than_it_had(void **)
 {
-    (void)state;
     constexpr int PACKET_SIZE = 300;
     hear_alive("a");
     const struct rf_address member = address_of("a");
@@ -180,9 +175,8 @@ static void further_pings_of_a_packet_get_no_more_bytes_than_it_had(void **state
     assert_uint_in_range(sum, first / 2, first + PACKET_SIZE);
 }
 
-static void a_name_at_many_addresses_is_reported_once_for_each_input(void **state)
+static void a_name_at_many_addresses_is_reported_once_for_each_input(void **)
 {
-    (void)state;
     hear_alive("a");
     for (uint8_t i = 0; i < 100; i++) {
         uint8_t bytes[256];
@@ -198,9 +192,8 @@ static void a_name_at_many_addresses_is_reported_once_for_each_input(void **stat
     (void)drain();
 }
 
-static void only_members_get_gossip_with_their_acks(void **state)
+static void only_members_get_gossip_with_their_acks(void **)
 {
-    (void)state;
     hear_alive("a"); /* there is something to gossip */
     struct rf_address member = address_of("a");
     struct rf_message ping = ping_of(&member);
@@ -211,9 +204,8 @@ static void only_members_get_gossip_with_their_acks(void **state)
 }
 
 /* Pings in a compound in a compress message: a small packet that asks for many answers. */
-static void an_unknown_peer_gets_no_more_bytes_than_its_packet_had(void **state)
+static void an_unknown_peer_gets_no_more_bytes_than_its_packet_had(void **)
 {
-    (void)state;
     static uint8_t messages[32768];
     static uint8_t datagram[RF_PACKET_SIZE_MAX];
     static struct rf_lzw_workspace workspace;
@@ -258,9 +250,8 @@ static void an_unknown_peer_gets_no_more_bytes_than_its_packet_had(void **state)
     assert_true(stats.swim.unknown_peers_refused > 0);
 }
 
-static void label_and_encryption_count_for_what_an_unknown_peer_gets(void **state)
+static void label_and_encryption_count_for_what_an_unknown_peer_gets(void **)
 {
-    (void)state;
     serf->swim->config.packet_overhead = 29;
     struct rf_message ping = ping_of(nullptr);
     uint8_t bytes[128];
@@ -294,9 +285,8 @@ static struct sent tick_past_probe_timeout(void)
     return drain();
 }
 
-static void only_members_have_others_pinged_and_only_members_are(void **state)
+static void only_members_have_others_pinged_and_only_members_are(void **)
 {
-    (void)state;
     hear_alive("s");
     hear_alive("t");
     struct rf_address asker = address_of("s");
@@ -330,9 +320,8 @@ static struct sent deliver(const struct rf_serf_message *message)
     return drain();
 }
 
-static void queries_and_relays_for_unknown_peers_are_not_answered(void **state)
+static void queries_and_relays_for_unknown_peers_are_not_answered(void **)
 {
-    (void)state;
     struct rf_serf_message query = {.type = RF_SERF_QUERY,
                                     .query = {.ltime = 3,
                                               .id = 1,
@@ -355,9 +344,8 @@ static void queries_and_relays_for_unknown_peers_are_not_answered(void **state)
     assert_true(deliver(&relay).to_members > 0);
 }
 
-static void a_member_that_is_removed_is_an_unknown_peer_again(void **state)
+static void a_member_that_is_removed_is_an_unknown_peer_again(void **)
 {
-    (void)state;
     hear_alive("a");
     struct rf_address location = address_of("a");
     assert_true(rf_swim_is_member_address(serf->swim, &location));

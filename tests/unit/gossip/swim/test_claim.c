@@ -105,9 +105,8 @@ static void assert_no_claim_remains(void)
 
 /* ---- a live holder ---- */
 
-static void a_name_moves_when_its_address_refuses_and_the_claimant_answers(void **state)
+static void a_name_moves_when_its_address_refuses_and_the_claimant_answers(void **)
 {
-    (void)state;
     claimant_answers();
     stream_ends("a", -ECONNREFUSED);
     assert_int_equal(location(), 'a'); /* an ack may be on its way */
@@ -119,9 +118,8 @@ static void a_name_moves_when_its_address_refuses_and_the_claimant_answers(void 
     assert_no_claim_remains();
 }
 
-static void a_name_moves_with_the_newest_message_of_its_claimant(void **state)
+static void a_name_moves_with_the_newest_message_of_its_claimant(void **)
 {
-    (void)state;
     claimant_answers();
     stream_ends("a", -ECONNREFUSED);
     hear_at("a", "z", 7, "newest");
@@ -135,9 +133,8 @@ static void a_name_moves_with_the_newest_message_of_its_claimant(void **state)
     assert_true(rf_slice_equal_text(rf_slice(node("a")->meta, node("a")->meta_size), "newest"));
 }
 
-static void a_late_report_of_the_old_process_does_not_kill_the_new_one(void **state)
+static void a_late_report_of_the_old_process_does_not_kill_the_new_one(void **)
 {
-    (void)state;
     claimant_answers();
     stream_ends("a", -ECONNREFUSED);
     wait_ms(500);
@@ -146,9 +143,8 @@ static void a_late_report_of_the_old_process_does_not_kill_the_new_one(void **st
     assert_string_equal(hear_dead("a", 5, "a"), "");
 }
 
-static void an_untrusted_incarnation_is_not_passed_on_to_the_claimant(void **state)
+static void an_untrusted_incarnation_is_not_passed_on_to_the_claimant(void **)
 {
-    (void)state;
     hear_alive("a", RF_SWIM_INCARNATION_TRUSTED - 1);
     hear_dead("a", RF_SWIM_INCARNATION_TRUSTED - 1, "b");
     hear_claim(1);
@@ -156,9 +152,8 @@ static void an_untrusted_incarnation_is_not_passed_on_to_the_claimant(void **sta
     assert_int_equal(node("a")->incarnation, 1);
 }
 
-static void a_name_stays_when_its_address_answers_in_any_way(void **state)
+static void a_name_stays_when_its_address_answers_in_any_way(void **)
 {
-    (void)state;
     claimant_answers(); /* by UDP, though a firewall refuses TCP */
     stream_ends("a", -ECONNREFUSED);
     holder_acks();
@@ -172,9 +167,8 @@ static void a_name_stays_when_its_address_answers_in_any_way(void **state)
     assert_int_equal(location(), 'a');
 }
 
-static void a_name_stays_when_its_address_is_silent_or_unreachable(void **state)
+static void a_name_stays_when_its_address_is_silent_or_unreachable(void **)
 {
-    (void)state;
     static const int codes[] = {-ETIMEDOUT, -EHOSTUNREACH, -ENETUNREACH, -ECONNRESET, -EMFILE};
     claim_begins();
     for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
@@ -187,9 +181,8 @@ static void a_name_stays_when_its_address_is_silent_or_unreachable(void **state)
     assert_int_equal(swim->stats.address_changes, 0);
 }
 
-static void a_name_stays_when_the_claimant_does_not_answer_to_it(void **state)
+static void a_name_stays_when_the_claimant_does_not_answer_to_it(void **)
 {
-    (void)state;
     claim_begins();
     stream_ends("z", -ECONNRESET); /* as a node of another name does */
     assert_string_equal(hear_dead("a", 5, "b"), "leave:a");
@@ -197,9 +190,8 @@ static void a_name_stays_when_the_claimant_does_not_answer_to_it(void **state)
     assert_int_equal(location(), 'a');
 }
 
-static void a_held_claim_takes_the_place_of_the_death(void **state)
+static void a_held_claim_takes_the_place_of_the_death(void **)
 {
-    (void)state;
     claim_is_held();
     assert_string_equal(hear_dead("a", 6, "b"), "update:a alive>z");
     assert_int_equal(node("a")->state, RF_NODE_ALIVE);
@@ -207,9 +199,8 @@ static void a_held_claim_takes_the_place_of_the_death(void **state)
     assert_int_equal(location(), 'z');
 }
 
-static void a_held_claim_survives_two_lost_pings(void **state)
+static void a_held_claim_survives_two_lost_pings(void **)
 {
-    (void)state;
     claim_is_held();
     wait_ms(1000);
     wait_ms(1500);
@@ -218,9 +209,8 @@ static void a_held_claim_survives_two_lost_pings(void **state)
     assert_int_equal(location(), 'z');
 }
 
-static void a_held_claim_ends_with_its_claimant(void **state)
+static void a_held_claim_ends_with_its_claimant(void **)
 {
-    (void)state;
     claim_is_held();
     wait_ms(1000);
     wait_ms(1500);
@@ -234,9 +224,8 @@ static void a_held_claim_ends_with_its_claimant(void **state)
     assert_string_equal(hear_dead("a", 5, "b"), "leave:a");
 }
 
-static void a_second_claimant_does_not_take_the_name_from_the_first(void **state)
+static void a_second_claimant_does_not_take_the_name_from_the_first(void **)
 {
-    (void)state;
     claimant_answers();
     stream_ends("a", -ECONNREFUSED);
     hear_at("a", "y", 1, "tags");
@@ -248,9 +237,8 @@ static void a_second_claimant_does_not_take_the_name_from_the_first(void **state
     assert_string_equal(hear_dead("a", 6, "b"), "leave:a"); /* the other must answer again */
 }
 
-static void a_leave_passes_the_name_only_to_a_newer_claim(void **state)
+static void a_leave_passes_the_name_only_to_a_newer_claim(void **)
 {
-    (void)state;
     claim_is_held();
     assert_string_equal(hear_dead("a", 5, "a"), "leave:a"); /* it may be the claimant's own */
     assert_no_claim_remains();
@@ -262,9 +250,8 @@ static void a_leave_passes_the_name_only_to_a_newer_claim(void **state)
     assert_string_equal(claimant_acks(), "join:a");
 }
 
-static void a_registry_passes_claims_and_decisions_on_to_the_others(void **state)
+static void a_registry_passes_claims_and_decisions_on_to_the_others(void **)
 {
-    (void)state;
     become_registry();
     hear_registry("r");
     claim_begins();
@@ -275,9 +262,8 @@ static void a_registry_passes_claims_and_decisions_on_to_the_others(void **state
 
 /* ---- limits and pauses ---- */
 
-static void a_rejected_claim_is_checked_once_in_an_interval(void **state)
+static void a_rejected_claim_is_checked_once_in_an_interval(void **)
 {
-    (void)state;
     claim_begins();
     holder_acks();
     hear_claim(1);
@@ -290,25 +276,23 @@ static void claim_many(int count)
 {
     for (int i = 0; i < count; i++) {
         char name[16];
-        (void)snprintf(name, sizeof(name), "a%d", i);
+        snprintf(name, sizeof(name), "a%d", i);
         hear_alive(name, 1);
         hear_at(name, "z", 1, "tags");
     }
     wait_ms(0);
 }
 
-static void claims_and_their_streams_are_bounded(void **state)
+static void claims_and_their_streams_are_bounded(void **)
 {
-    (void)state;
     claim_many(RF_SWIM_CLAIMS_MAX + 1);
     assert_int_equal(swim->stats.name_checks_dropped, 1);
     assert_int_equal(swim->exchanges_count, RF_SWIM_CLAIM_STREAMS_MAX);
     assert_string_equal(stream_ends("z", -ECONNREFUSED), "tcp-ping>z");
 }
 
-static void silent_holders_do_not_delay_the_claimants_of_a_burst(void **state)
+static void silent_holders_do_not_delay_the_claimants_of_a_burst(void **)
 {
-    (void)state;
     constexpr int COUNT = 300;
     claim_many(COUNT);
     for (int i = 0; i < COUNT; i++) {
@@ -317,9 +301,8 @@ static void silent_holders_do_not_delay_the_claimants_of_a_burst(void **state)
     assert_string_equal(hear_dead("a299", 1, "b"), "update:a299 alive>z");
 }
 
-static void our_own_lateness_is_no_silence(void **state)
+static void our_own_lateness_is_no_silence(void **)
 {
-    (void)state;
     claimant_answers();
     stream_ends("a", -ECONNREFUSED);
     rf_swim_claims_shift(swim, 800 * MS);
@@ -329,9 +312,8 @@ static void our_own_lateness_is_no_silence(void **state)
     assert_int_equal(location(), 'z');
 }
 
-static void an_answer_from_before_a_long_pause_does_not_count(void **state)
+static void an_answer_from_before_a_long_pause_does_not_count(void **)
 {
-    (void)state;
     claim_is_held();
     rf_swim_claims_shift(swim, 60000 * MS);
     assert_string_equal(hear_dead("a", 5, "b"), "leave:a");
@@ -340,9 +322,8 @@ static void an_answer_from_before_a_long_pause_does_not_count(void **state)
 
 /* ---- no holder ---- */
 
-static void the_name_of_a_dead_node_goes_to_a_claimant_that_answers(void **state)
+static void the_name_of_a_dead_node_goes_to_a_claimant_that_answers(void **)
 {
-    (void)state;
     hear_alive("a", 5);
     hear_alive("b", 1);
     hear_dead("a", 5, "b");
@@ -354,15 +335,13 @@ static void the_name_of_a_dead_node_goes_to_a_claimant_that_answers(void **state
     assert_int_equal(location(), 'z');
 }
 
-static uint32_t a_departed_in_5(const void *context, struct rf_slice name)
+static uint32_t a_departed_in_5(const void *, struct rf_slice name)
 {
-    (void)context;
     return rf_slice_equal_text(name, "a") ? 5 : 0;
 }
 
-static void a_registry_lists_a_purged_name_only_after_an_answer(void **state)
+static void a_registry_lists_a_purged_name_only_after_an_answer(void **)
 {
-    (void)state;
     swim->config.departed_incarnation = a_departed_in_5;
     become_registry();
     now_ns += 60000 * MS;
@@ -381,15 +360,13 @@ static void a_registry_lists_a_purged_name_only_after_an_answer(void **state)
     assert_string_equal(hear_alive("b", 1), "join:b");
 }
 
-static bool c_may_have_departed(const void *context, struct rf_slice name)
+static bool c_may_have_departed(const void *, struct rf_slice name)
 {
-    (void)context;
     return rf_slice_equal_text(name, "c");
 }
 
-static void a_registry_pings_a_name_that_may_have_departed_before_its_start(void **state)
+static void a_registry_pings_a_name_that_may_have_departed_before_its_start(void **)
 {
-    (void)state;
     swim->config.may_have_departed = c_may_have_departed;
     become_registry();
     assert_string_equal(hear_alive("c", 3), "ping>c");
@@ -402,9 +379,8 @@ static void a_registry_pings_a_name_that_may_have_departed_before_its_start(void
     assert_string_equal(hear_alive("b", 1), "join:b");
 }
 
-static void a_registry_doubts_the_report_of_a_node_that_may_have_departed(void **state)
+static void a_registry_doubts_the_report_of_a_node_that_may_have_departed(void **)
 {
-    (void)state;
     swim->config.may_have_departed = c_may_have_departed;
     become_registry();
     hear_alive("a", 1);
@@ -412,18 +388,16 @@ static void a_registry_doubts_the_report_of_a_node_that_may_have_departed(void *
     assert_int_equal(node("a")->state, RF_NODE_SUSPECT);
 }
 
-static void a_member_trusts_the_news_of_a_purged_name(void **state)
+static void a_member_trusts_the_news_of_a_purged_name(void **)
 {
-    (void)state;
     swim->config.departed_incarnation = a_departed_in_5;
     swim->config.may_have_departed = c_may_have_departed;
     assert_string_equal(hear_alive("a", 1), "join:a");
     assert_string_equal(hear_alive("c", 1), "join:c");
 }
 
-static void a_node_that_has_just_left_must_refute_that(void **state)
+static void a_node_that_has_just_left_must_refute_that(void **)
 {
-    (void)state;
     become_registry();
     hear_alive("a", 5);
     hear_dead("a", 5, "a");
@@ -432,9 +406,8 @@ static void a_node_that_has_just_left_must_refute_that(void **state)
     assert_string_equal(claimant_acks(), "join:a");
 }
 
-static void a_registry_takes_a_handover_at_once_but_not_an_older_process(void **state)
+static void a_registry_takes_a_handover_at_once_but_not_an_older_process(void **)
 {
-    (void)state;
     become_registry();
     hear_alive("a", 5);
     hear_dead("a", 5, "a");
@@ -442,9 +415,8 @@ static void a_registry_takes_a_handover_at_once_but_not_an_older_process(void **
     assert_string_equal(hear_claim(6), "join:a");
 }
 
-static void a_registry_doubts_the_reports_of_a_node_that_was_away(void **state)
+static void a_registry_doubts_the_reports_of_a_node_that_was_away(void **)
 {
-    (void)state;
     become_registry();
     hear_alive("a", 1);
     hear_alive("b", 1);
@@ -492,8 +464,8 @@ static const char *reply_to_claimant(bool is_join)
         struct rf_unpacker nodes = rf_unpacker(rf_stream_parser_message(&parser)->push_pull.nodes);
         while (rf_stream_next_node(&nodes, &entry, nullptr)) {
             if (entry.name.data[0] == letter) {
-                (void)snprintf(trace + strlen(trace), 3, "%c%s", letter,
-                               entry.state == RF_NODE_SUSPECT ? "?" : "");
+                snprintf(trace + strlen(trace), 3, "%c%s", letter,
+                         entry.state == RF_NODE_SUSPECT ? "?" : "");
             }
         }
     }
@@ -501,9 +473,8 @@ static const char *reply_to_claimant(bool is_join)
     return trace;
 }
 
-static void a_joining_claimant_sees_the_holder_as_suspect(void **state)
+static void a_joining_claimant_sees_the_holder_as_suspect(void **)
 {
-    (void)state;
     hear_alive("a", 5);
     hear_alive("b", 1);
     assert_string_equal(reply_to_claimant(false), "abm");
@@ -512,18 +483,16 @@ static void a_joining_claimant_sees_the_holder_as_suspect(void **state)
     assert_int_equal(node("a")->state, RF_NODE_ALIVE);
 }
 
-static void a_joining_claimant_is_told_if_the_holder_answers(void **state)
+static void a_joining_claimant_is_told_if_the_holder_answers(void **)
 {
-    (void)state;
     hear_alive("a", 5);
     (void)reply_to_claimant(true);
     assert_string_equal(holder_acks(), "pushPull:a");
     assert_string_equal(reply_to_claimant(false), "am");
 }
 
-static void the_ping_of_a_claimant_starts_no_push_pull(void **state)
+static void the_ping_of_a_claimant_starts_no_push_pull(void **)
 {
-    (void)state;
     hear_alive("a", 5);
     swim->reverse_syncs_left = 1;
     struct rf_message ping = {
@@ -536,9 +505,8 @@ static void the_ping_of_a_claimant_starts_no_push_pull(void **state)
 
 /* ---- our own name ---- */
 
-static void we_exceed_the_newest_incarnation_of_our_previous_run(void **state)
+static void we_exceed_the_newest_incarnation_of_our_previous_run(void **)
 {
-    (void)state;
     assert_string_equal(hear_at("me", "z", 7, "tags"), "conflict:me");
     assert_int_equal(swim->incarnation, 8);
     hear_at("me", "z", 9, "tags"); /* from a seed that knows more */
@@ -547,9 +515,8 @@ static void we_exceed_the_newest_incarnation_of_our_previous_run(void **state)
     assert_int_equal(swim->stats.refutations, 0); /* nobody accused us */
 }
 
-static void a_suspect_with_our_name_at_another_address_is_a_conflict(void **state)
+static void a_suspect_with_our_name_at_another_address_is_a_conflict(void **)
 {
-    (void)state;
     struct rf_push_node_state holder = state_of("me", 4, RF_NODE_SUSPECT);
     holder.address = address_of("z");
     assert_int_equal(merge(&holder, 1), 0);

@@ -89,9 +89,8 @@ static void answer(const char *name)
     fail_msg("%s was not called", name);
 }
 
-static void a_silent_member_dies_in_time_if_another_answers(void **state)
+static void a_silent_member_dies_in_time_if_another_answers(void **)
 {
-    (void)state;
     uint64_t death_ns = suspect_first(3);
     run_until(death_ns - ROUND_MS * MS - 1);
     assert_string_equal(outputs(), "");
@@ -106,17 +105,15 @@ static void a_silent_member_dies_in_time_if_another_answers(void **state)
     assert_int_equal(rf_swim_deadline_ns(swim), UINT64_MAX); /* and nothing else is to be done */
 }
 
-static void who_is_no_registry_calls_nobody(void **state)
+static void who_is_no_registry_calls_nobody(void **)
 {
-    (void)state;
     set_mode(false, false);
     run_until(suspect_first(3));
     assert_string_equal(outputs(), "leave:a");
 }
 
-static void nobody_dies_while_nobody_answers(void **state)
+static void nobody_dies_while_nobody_answers(void **)
 {
-    (void)state;
     uint64_t death_ns = suspect_first(3);
     run_until(death_ns - 1);
     assert_int_equal(swim->isolation.since_ns, 0);
@@ -140,9 +137,8 @@ static void nobody_dies_while_nobody_answers(void **state)
     assert_int_equal(node("a")->state, RF_NODE_DEAD);
 }
 
-static void the_time_after_a_cut_is_fair_also_after_a_pause(void **state)
+static void the_time_after_a_cut_is_fair_also_after_a_pause(void **)
 {
-    (void)state;
     uint64_t death_ns = suspect_first(3);
     run_until(death_ns - 2000 * MS);
     be_stopped(60000 * MS); /* the host resumes before its network does */
@@ -153,9 +149,8 @@ static void the_time_after_a_cut_is_fair_also_after_a_pause(void **state)
     assert_int_equal(node("a")->suspicion->deadline_ns, now_ns + SUSPICION_MS * MS);
 }
 
-static void a_refused_connection_is_no_answer(void **state)
+static void a_refused_connection_is_no_answer(void **)
 {
-    (void)state;
     uint64_t death_ns = suspect_first(1);
     run_until(death_ns - ROUND_MS * MS);
     assert_string_equal(outputs(), "ping>a");
@@ -186,9 +181,8 @@ static void answer_some(size_t count)
     }
 }
 
-static void a_quarter_of_the_nodes_called_is_enough(void **state)
+static void a_quarter_of_the_nodes_called_is_enough(void **)
 {
-    (void)state;
     uint64_t death_ns = suspect_first(25);
     run_until(death_ns - ROUND_MS * MS);
     assert_int_equal(swim->isolation.targets_count, RF_SWIM_ISOLATION_TARGETS_MAX);
@@ -199,9 +193,8 @@ static void a_quarter_of_the_nodes_called_is_enough(void **state)
     assert_int_equal(swim->isolation.since_ns, 0);
 }
 
-static void one_registry_is_enough_and_all_are_called(void **state)
+static void one_registry_is_enough_and_all_are_called(void **)
 {
-    (void)state;
     hear_registry("q");
     hear_registry("r");
     uint64_t death_ns = suspect_first(25);
@@ -213,9 +206,8 @@ static void one_registry_is_enough_and_all_are_called(void **state)
     assert_int_equal(node("a")->state, RF_NODE_DEAD);
 }
 
-static void what_others_say_of_the_dead_is_believed(void **state)
+static void what_others_say_of_the_dead_is_believed(void **)
 {
-    (void)state;
     run_until(suspect_first(2));
     assert_int_not_equal(swim->isolation.since_ns, 0);
     hear_dead("a", 1, "b");
@@ -226,9 +218,8 @@ static void what_others_say_of_the_dead_is_believed(void **state)
     assert_int_equal(rf_swim_deadline_ns(swim), UINT64_MAX);
 }
 
-static void a_pause_in_a_round_cuts_nobody_off(void **state)
+static void a_pause_in_a_round_cuts_nobody_off(void **)
 {
-    (void)state;
     uint64_t death_ns = suspect_first(3);
     run_until(death_ns - 1000 * MS);
     be_stopped(10000 * MS);
@@ -239,9 +230,8 @@ static void a_pause_in_a_round_cuts_nobody_off(void **state)
     assert_int_equal(node("a")->state, RF_NODE_SUSPECT);
 }
 
-static void held_suspects_may_refute_before_they_expire(void **state)
+static void held_suspects_may_refute_before_they_expire(void **)
 {
-    (void)state;
     run_until(suspect_first(3) + 60000 * MS);
     set_mode(false, false);
     assert_int_equal(swim->isolation.since_ns, 0);
@@ -252,9 +242,8 @@ static void held_suspects_may_refute_before_they_expire(void **state)
     assert_int_equal(node("a")->state, RF_NODE_DEAD);
 }
 
-static void monitoring_asks_only_nodes_that_are_no_peers(void **state)
+static void monitoring_asks_only_nodes_that_are_no_peers(void **)
 {
-    (void)state;
     hear_registry("r");
     drain_queue();
     set_mode(false, true);
@@ -275,9 +264,8 @@ static void monitoring_asks_only_nodes_that_are_no_peers(void **state)
     assert_int_equal(swim->isolation.since_ns, 0);
 }
 
-static void a_push_pull_with_a_registry_ends_isolation(void **state)
+static void a_push_pull_with_a_registry_ends_isolation(void **)
 {
-    (void)state;
     hear_registry("r");
     run_until(suspect_first(3));
     assert_int_not_equal(swim->isolation.since_ns, 0);

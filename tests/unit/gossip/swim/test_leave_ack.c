@@ -45,9 +45,8 @@ static bool leave(uint32_t answers, uint64_t *ret_duration_ns)
     }
 }
 
-static void a_leave_that_nobody_answers_is_unconfirmed(void **state)
+static void a_leave_that_nobody_answers_is_unconfirmed(void **)
 {
-    (void)state;
     uint64_t duration_ns;
     know(1);
     tick_at(now_ns +
@@ -58,9 +57,8 @@ static void a_leave_that_nobody_answers_is_unconfirmed(void **state)
 }
 
 /* The entire cluster is stopped, and the last peer is killed. */
-static void whom_all_others_have_left_behind_is_not_isolated(void **state)
+static void whom_all_others_have_left_behind_is_not_isolated(void **)
 {
-    (void)state;
     uint64_t duration_ns;
     know(1);
     tick_at(now_ns + 4000 * MS);
@@ -71,27 +69,24 @@ static void whom_all_others_have_left_behind_is_not_isolated(void **state)
     assert_int_equal(swim->leave_ack.pings, 3);
 }
 
-static void one_answer_of_the_only_other_member_is_enough(void **state)
+static void one_answer_of_the_only_other_member_is_enough(void **)
 {
-    (void)state;
     uint64_t duration_ns;
     know(1);
     assert_true(leave(1, &duration_ns));
     assert_int_equal(swim->leave_ack.pings, 1);
 }
 
-static void where_most_answer_gossip_does_the_rest(void **state)
+static void where_most_answer_gossip_does_the_rest(void **)
 {
-    (void)state;
     uint64_t duration_ns;
     know(26);
     assert_true(leave(14, &duration_ns));
     assert_int_equal(swim->leave_ack.pings, 16);
 }
 
-static void where_few_answer_each_member_is_told(void **state)
+static void where_few_answer_each_member_is_told(void **)
 {
-    (void)state;
     uint64_t duration_ns;
     know(26);
     assert_true(leave(2, &duration_ns));
@@ -99,9 +94,8 @@ static void where_few_answer_each_member_is_told(void **state)
     assert_true(duration_ns < 2000 * MS);
 }
 
-static void a_node_without_others_has_nobody_to_tell(void **state)
+static void a_node_without_others_has_nobody_to_tell(void **)
 {
-    (void)state;
     uint64_t duration_ns;
     know(0);
     assert_true(leave(0, &duration_ns));

@@ -46,9 +46,8 @@ static size_t extra_probes(void)
     return count;
 }
 
-static void a_refusal_begins_two_more_probes(void **state)
+static void a_refusal_begins_two_more_probes(void **)
 {
-    (void)state;
     know_others();
     run_ms(1250);
     assert_int_equal(extra_probes(), 0);
@@ -58,9 +57,8 @@ static void a_refusal_begins_two_more_probes(void **state)
     assert_ptr_not_equal(swim->more_probes[0].node, swim->probe.node);
 }
 
-static void a_helper_that_answers_begins_two_more_probes(void **state)
+static void a_helper_that_answers_begins_two_more_probes(void **)
 {
-    (void)state;
     know_others();
     swim->awareness = 1; /* helpers have time to answer */
     run_ms(1550);
@@ -71,9 +69,8 @@ static void a_helper_that_answers_begins_two_more_probes(void **state)
     assert_int_equal(extra_probes(), 2);
 }
 
-static void silence_may_be_our_own_fault(void **state)
+static void silence_may_be_our_own_fault(void **)
 {
-    (void)state;
     know_others();
     run_ms(10000);
     assert_true(swim->stats.probes_failed > 0);
@@ -82,9 +79,8 @@ static void silence_may_be_our_own_fault(void **state)
 }
 
 /* An extra probe alone accuses nobody. */
-static void extra_probes_without_any_answer_accuse_nobody(void **state)
+static void extra_probes_without_any_answer_accuse_nobody(void **)
 {
-    (void)state;
     know_others();
     run_ms(1250);
     rf_swim_ping_refused(swim, now_ns, swim->probe.exchange_id);
@@ -96,9 +92,8 @@ static void extra_probes_without_any_answer_accuse_nobody(void **state)
 }
 
 /* With gossip_to_the_dead_ns of 1 ms, dead nodes are purged at once. */
-static void a_node_that_is_removed_is_not_probed_any_more(void **state)
+static void a_node_that_is_removed_is_not_probed_any_more(void **)
 {
-    (void)state;
     know_others();
     swim->config.gossip_to_the_dead_ns = MS;
     run_ms(1250);
@@ -113,9 +108,8 @@ static void a_node_that_is_removed_is_not_probed_any_more(void **state)
     rf_swim_check(swim);
 }
 
-static void members_heard_last_are_asked_first(void **state)
+static void members_heard_last_are_asked_first(void **)
 {
-    (void)state;
     know_others();
     tick_at(swim->probe_at_ns);
     outputs();
@@ -135,9 +129,8 @@ static void members_heard_last_are_asked_first(void **state)
     assert_int_equal(swim->probe.nacks_needed, 3);
 }
 
-static void members_heard_last_are_told_first(void **state)
+static void members_heard_last_are_told_first(void **)
 {
-    (void)state;
     know_others();
     hear_alive("X", 1);
     hear("X");

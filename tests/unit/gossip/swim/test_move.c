@@ -44,9 +44,8 @@ static void hear_alive(struct rf_swim *swim, const char *name, struct rf_address
     rf_swim_alive(swim, now_ns, &alive, false);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     now_ns = 1000 * MS;
     mover = node_new("mover", old_location, &mover_out);
     other = node_new("other", other_location, &other_out);
@@ -58,9 +57,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     rf_swim_free(mover);
     rf_swim_free(other);
     rf_records_fini(&mover_out);
@@ -119,9 +117,8 @@ static void assert_has_moved(void)
     assert_true(rf_address_equal(&mover_there()->address, &new_location));
 }
 
-static void others_take_the_new_address_within_a_second(void **state)
+static void others_take_the_new_address_within_a_second(void **)
 {
-    (void)state;
     assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice_text("tags")), 0);
     gossip_for(1000);
     assert_has_moved();
@@ -131,9 +128,8 @@ static void others_take_the_new_address_within_a_second(void **state)
 }
 
 /* A busy host: the node wakes half a second late. */
-static void a_node_that_wakes_late_tells_first_that_it_has_left(void **state)
+static void a_node_that_wakes_late_tells_first_that_it_has_left(void **)
 {
-    (void)state;
     assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(nullptr, 0)), 0);
     now_ns += 500 * MS; /* no ping is due yet that would piggyback the broadcast */
     gossip_for(1000);
@@ -141,9 +137,8 @@ static void a_node_that_wakes_late_tells_first_that_it_has_left(void **state)
     assert_false(has_event(other, RF_SWIM_EVENT_CONFLICT));
 }
 
-static void own_broadcast_waits_until_all_know_that_it_has_left(void **state)
+static void own_broadcast_waits_until_all_know_that_it_has_left(void **)
 {
-    (void)state;
     assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(nullptr, 0)), 0);
     assert_int_equal(rf_swim_update(mover, now_ns, rf_slice_text("tags")), 0);
     gossip_for(1000);
@@ -154,9 +149,8 @@ static void own_broadcast_waits_until_all_know_that_it_has_left(void **state)
 }
 
 /* The network was away for so long that the others have given the node up. */
-static void others_that_hold_it_for_dead_take_the_new_address_too(void **state)
+static void others_that_hold_it_for_dead_take_the_new_address_too(void **)
 {
-    (void)state;
     const struct rf_dead dead = {
         .incarnation = 1, .node = rf_slice_text("mover"), .from = rf_slice_text("other")};
     rf_swim_dead(other, now_ns, &dead);
@@ -166,9 +160,8 @@ static void others_that_hold_it_for_dead_take_the_new_address_too(void **state)
     assert_has_moved();
 }
 
-static void who_tells_of_the_old_address_is_no_rival_and_is_told_again(void **state)
+static void who_tells_of_the_old_address_is_no_rival_and_is_told_again(void **)
 {
-    (void)state;
     assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(nullptr, 0)), 0);
     struct rf_output output;
     for (int i = 0; i < 500; i++, now_ns += 10 * MS) { /* nobody hears it */
@@ -186,9 +179,8 @@ static void who_tells_of_the_old_address_is_no_rival_and_is_told_again(void **st
 }
 
 /* Neither can reach the other by gossip, but the seed has led one to the other. */
-static void who_is_called_is_told_where_it_was_called(void **state)
+static void who_is_called_is_told_where_it_was_called(void **)
 {
-    (void)state;
     const struct rf_address called = {.ip = {10, 0, 0, 9}, .ip_size = 4, .port = 7370};
     assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(nullptr, 0)), 0);
     mover->move.rounds_left = 0; /* all were told, and nobody has heard it */
@@ -207,9 +199,8 @@ static void who_is_called_is_told_where_it_was_called(void **state)
     assert_has_moved();
 }
 
-static void an_unknown_peer_with_its_name_is_a_rival_as_before(void **state)
+static void an_unknown_peer_with_its_name_is_a_rival_as_before(void **)
 {
-    (void)state;
     assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(nullptr, 0)), 0);
     hear_alive(mover, "mover", (struct rf_address){.ip = {10, 0, 0, 9}, .ip_size = 4, .port = 7370},
                1);

@@ -48,9 +48,8 @@ static void hear_alive(struct rf_swim *swim)
 }
 
 /* One bad version vector in a push/pull has all of it refused. */
-static void a_node_that_was_stored_incompletely_spoils_no_push_pull(void **state)
+static void a_node_that_was_stored_incompletely_spoils_no_push_pull(void **)
 {
-    (void)state;
     bool has_failed = true;
     for (size_t number = 1; has_failed; number++) {
         struct rf_swim *swim = start();
@@ -72,9 +71,8 @@ static void a_node_that_was_stored_incompletely_spoils_no_push_pull(void **state
     }
 }
 
-static void what_is_new_about_us_is_told_when_there_is_memory_again(void **state)
+static void what_is_new_about_us_is_told_when_there_is_memory_again(void **)
 {
-    (void)state;
     bool has_failed = true;
     for (size_t number = 1; has_failed; number++) {
         struct rf_swim *swim = start();

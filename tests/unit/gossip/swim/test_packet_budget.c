@@ -75,7 +75,7 @@ static void fill_queues(void)
     memset(meta, 'm', sizeof(meta));
     char name[16];
     for (int i = 1; i <= NODES; i++) {
-        (void)snprintf(name, sizeof(name), "node-%d", i);
+        snprintf(name, sizeof(name), "node-%d", i);
         struct rf_message message = {
             .type = RF_MESSAGE_ALIVE,
             .alive = {.incarnation = 1,
@@ -153,9 +153,8 @@ static struct seen run(const char *key, size_t label_size)
     return seen;
 }
 
-static void packets_fill_their_budget_and_stay_within_it(void **state)
+static void packets_fill_their_budget_and_stay_within_it(void **)
 {
-    (void)state;
     static const size_t label_sizes[] = {0, 1, 254, RF_LABEL_SIZE_MAX};
     static const char *const keys[] = {"", "key of 16 bytes!", "key of 32 bytes, as long as this"};
     for (size_t i = 0; i < sizeof(label_sizes) / sizeof(label_sizes[0]); i++) {
@@ -168,9 +167,8 @@ static void packets_fill_their_budget_and_stay_within_it(void **state)
     }
 }
 
-static void the_largest_overhead_is_that_of_the_longest_label_and_a_key(void **state)
+static void the_largest_overhead_is_that_of_the_longest_label_and_a_key(void **)
 {
-    (void)state;
     setup("key of 16 bytes!", RF_LABEL_SIZE_MAX);
     assert_int_equal(rf_packet_overhead(&envelope), 2 + 255 + 29);
     assert_int_equal(swim->config.packet_overhead, 2 + 255 + 29);
@@ -178,9 +176,8 @@ static void the_largest_overhead_is_that_of_the_longest_label_and_a_key(void **s
 }
 
 /* A message that fits no packet is told to whoever queues it, not sent in one that is too large. */
-static void what_fits_no_packet_is_not_queued(void **state)
+static void what_fits_no_packet_is_not_queued(void **)
 {
-    (void)state;
     setup("key of 16 bytes!", RF_LABEL_SIZE_MAX);
     uint8_t body[RF_PACKET_BUDGET] = {};
     const size_t fits = RF_PACKET_BUDGET - (2 + 255 + 29) - 2 /* compound */ - 2 - 1 /* part */;

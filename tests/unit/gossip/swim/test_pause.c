@@ -12,9 +12,8 @@ static void quiet_until(uint64_t at_ns)
     swim->catch_up_at_ns = UINT64_MAX;
 }
 
-static void suspects_live_on_while_we_are_stopped(void **state)
+static void suspects_live_on_while_we_are_stopped(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_alive("b", 1);
     hear_suspect("a", 1, "x");
@@ -39,9 +38,8 @@ static void suspects_live_on_while_we_are_stopped(void **state)
     assert_int_equal(node("b")->state, RF_NODE_ALIVE);
 }
 
-static void accusations_that_waited_in_the_socket_kill_nobody_at_once(void **state)
+static void accusations_that_waited_in_the_socket_kill_nobody_at_once(void **)
 {
-    (void)state;
     static const char *const names[] = {"a", "b", "c", "d", "e"};
     for (size_t i = 0; i < 5; i++) {
         hear_alive(names[i], 1);
@@ -59,9 +57,8 @@ static void accusations_that_waited_in_the_socket_kill_nobody_at_once(void **sta
 }
 
 /* With pause after pause nobody could die, if each gave new time. */
-static void only_the_first_pause_gives_a_suspect_more_than_it_had(void **state)
+static void only_the_first_pause_gives_a_suspect_more_than_it_had(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_suspect("a", 1, "b"); /* 4 s */
     uint64_t ran_ns = 0;
@@ -79,9 +76,8 @@ static void only_the_first_pause_gives_a_suspect_more_than_it_had(void **state)
     assert_true(ran_ns >= 4000 * MS && ran_ns <= 4200 * MS);
 }
 
-static void a_probe_goes_on_after_a_pause_with_the_time_it_had_left(void **state)
+static void a_probe_goes_on_after_a_pause_with_the_time_it_had_left(void **)
 {
-    (void)state;
     start_probe("b");
     uint64_t start_ns = now_ns;
     now_ns = start_ns + 250 * MS + 7000 * MS;
@@ -95,9 +91,8 @@ static void a_probe_goes_on_after_a_pause_with_the_time_it_had_left(void **state
     assert_int_equal(node("a")->state, RF_NODE_ALIVE);
 }
 
-static void lateness_below_the_bound_or_without_one_changes_nothing(void **state)
+static void lateness_below_the_bound_or_without_one_changes_nothing(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_suspect("a", 1, "b");
     uint64_t deadline_ns = node("a")->suspicion->deadline_ns;
@@ -139,9 +134,8 @@ static void assert_series(const uint64_t *at_ms)
     assert_uint_in_range(at_ms[2], 5600, 8400);
 }
 
-static void who_was_alone_catches_up_after_1_3_and_7_s(void **state)
+static void who_was_alone_catches_up_after_1_3_and_7_s(void **)
 {
-    (void)state;
     uint64_t at_ms[8];
     uint64_t start_ns = now_ns;
     hear_alive("a", 1);
@@ -153,9 +147,8 @@ static void who_was_alone_catches_up_after_1_3_and_7_s(void **state)
     assert_int_equal(swim->stats.push_pulls_early, 3);
 }
 
-static void who_still_learns_of_others_goes_on_catching_up(void **state)
+static void who_still_learns_of_others_goes_on_catching_up(void **)
 {
-    (void)state;
     uint64_t at_ms[8];
     uint64_t start_ns = now_ns;
     hear_alive("a", 1);
@@ -165,9 +158,8 @@ static void who_still_learns_of_others_goes_on_catching_up(void **state)
     assert_uint_in_range(at_ms[0], 8800, 13200); /* and no fifth, for nothing was new by then */
 }
 
-static void who_meets_another_number_of_nodes_goes_on_catching_up(void **state)
+static void who_meets_another_number_of_nodes_goes_on_catching_up(void **)
 {
-    (void)state;
     uint64_t at_ms[8];
     uint64_t start_ns = now_ns;
     hear_alive("a", 1);
@@ -180,15 +172,14 @@ static void who_meets_another_number_of_nodes_goes_on_catching_up(void **state)
 }
 
 /* As in a large cluster that starts all at once. */
-static void who_learns_of_others_all_the_time_catches_up_for_one_interval(void **state)
+static void who_learns_of_others_all_the_time_catches_up_for_one_interval(void **)
 {
-    (void)state;
     uint64_t at_ms[8];
     uint64_t start_ns = now_ns;
     size_t count = 0;
     for (uint64_t second = 0; second < 60; second++) {
         char name[16];
-        (void)snprintf(name, sizeof(name), "n%u", (unsigned)second);
+        snprintf(name, sizeof(name), "n%u", (unsigned)second);
         hear_alive(name, 1);
         size_t more = note_push_pulls(start_ns, start_ns + (second + 1) * 1000 * MS, at_ms);
         assert_true(more == 0 || second < 32); /* 26 s, a fifth more at most */
@@ -197,9 +188,8 @@ static void who_learns_of_others_all_the_time_catches_up_for_one_interval(void *
     assert_int_equal(count, 9);
 }
 
-static void who_was_paused_catches_up_at_once_and_after_1_3_and_7_s(void **state)
+static void who_was_paused_catches_up_at_once_and_after_1_3_and_7_s(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     quiet_until(now_ns);
     now_ns += 4000 * MS; /* as long as the shortest suspicion */

@@ -25,7 +25,7 @@ static struct rf_address address_of(size_t index)
 
 static void name_of(size_t index, char name[16])
 {
-    (void)snprintf(name, 16, "n%zu", index);
+    snprintf(name, 16, "n%zu", index);
 }
 
 /* `count` nodes that know each other, started at different times of clocks that agree. */
@@ -66,9 +66,8 @@ static size_t target(size_t index, uint64_t now_ns)
     return (size_t)strtoul(node->name + 1, nullptr, 10);
 }
 
-static void everybody_is_probed_by_one_other_in_each_interval(void **state)
+static void everybody_is_probed_by_one_other_in_each_interval(void **)
 {
-    (void)state;
     for (size_t count = 2; count <= NODES_MAX; count++) {
         start(count, true);
         for (uint64_t k = 100; k < 200; k++) {
@@ -84,9 +83,8 @@ static void everybody_is_probed_by_one_other_in_each_interval(void **state)
     }
 }
 
-static void a_round_takes_every_other_once_also_without_a_clock(void **state)
+static void a_round_takes_every_other_once_also_without_a_clock(void **)
 {
-    (void)state;
     for (int has_clock = 0; has_clock <= 1; has_clock++) {
         for (size_t count = 2; count <= NODES_MAX; count++) {
             start(count, has_clock == 1);
@@ -102,9 +100,8 @@ static void a_round_takes_every_other_once_also_without_a_clock(void **state)
     }
 }
 
-static void who_skips_every_other_turn_still_comes_to_all(void **state)
+static void who_skips_every_other_turn_still_comes_to_all(void **)
 {
-    (void)state;
     for (size_t count = 3; count <= NODES_MAX; count++) {
         start(count, true);
         bool is_probed[NODES_MAX] = {false};
@@ -119,9 +116,8 @@ static void who_skips_every_other_turn_still_comes_to_all(void **state)
     }
 }
 
-static void the_dead_get_no_turn_and_the_lonely_probe_nobody(void **state)
+static void the_dead_get_no_turn_and_the_lonely_probe_nobody(void **)
 {
-    (void)state;
     start(3, true);
     struct rf_dead dead = {
         .incarnation = 1, .node = rf_slice_text("n1"), .from = rf_slice_text("n2")};
@@ -135,9 +131,8 @@ static void the_dead_get_no_turn_and_the_lonely_probe_nobody(void **state)
     stop_nodes(3);
 }
 
-static void who_leaves_probes_nobody(void **state)
+static void who_leaves_probes_nobody(void **)
 {
-    (void)state;
     start(3, true);
     rf_swim_leave(nodes[0], 10 * S, rf_slice_text("bye"), S);
     assert_null(rf_swim_probe_target(nodes[0], 11 * S));

@@ -60,9 +60,8 @@ static const struct rf_swim_probe *recheck(const char *helper)
     return look;
 }
 
-static void who_refuses_twice_and_is_reached_by_no_helper_is_dead(void **state)
+static void who_refuses_twice_and_is_reached_by_no_helper_is_dead(void **)
 {
-    (void)state;
     const struct rf_swim_probe *look = recheck("b");
     assert_string_equal(refuse(look), "");
     assert_string_equal(run_ms(1), ""); /* the helper has not said anything yet */
@@ -75,17 +74,15 @@ static void who_refuses_twice_and_is_reached_by_no_helper_is_dead(void **state)
     assert_int_equal(swim->exchanges_count, 0);
 }
 
-static void without_helpers_two_refusals_are_enough(void **state)
+static void without_helpers_two_refusals_are_enough(void **)
 {
-    (void)state;
     refuse(recheck(nullptr));
     assert_string_equal(run_ms(0), "leave:a");
     assert_int_equal(swim->awareness, 0);
 }
 
-static void a_suspect_of_others_dies_as_soon(void **state)
+static void a_suspect_of_others_dies_as_soon(void **)
 {
-    (void)state;
     const struct rf_swim_probe *look = recheck("b");
     hear_suspect("a", 1, "b");
     drain_queue();
@@ -102,9 +99,8 @@ static void assert_alive_and_left_alone(void)
     assert_int_equal(swim->stats.suspicions, 0);
 }
 
-static void who_is_reached_by_a_helper_is_alive(void **state)
+static void who_is_reached_by_a_helper_is_alive(void **)
 {
-    (void)state;
     first_look("b"); /* one link refuses */
     refuse(&swim->probe);
     say(RF_MESSAGE_ACK, swim->probe.seq_no);
@@ -112,18 +108,16 @@ static void who_is_reached_by_a_helper_is_alive(void **state)
     assert_alive_and_left_alone();
 }
 
-static void who_refuses_tcp_and_answers_by_udp_is_alive(void **state)
+static void who_refuses_tcp_and_answers_by_udp_is_alive(void **)
 {
-    (void)state;
     const struct rf_swim_probe *look = recheck("b");
     refuse(look);
     say(RF_MESSAGE_ACK, look->seq_no);
     assert_alive_and_left_alone();
 }
 
-static void who_is_back_within_a_second_is_alive(void **state)
+static void who_is_back_within_a_second_is_alive(void **)
 {
-    (void)state;
     const struct rf_swim_probe *look = recheck("b");
     say(RF_MESSAGE_NACK, look->seq_no);
     rf_swim_ping_acked(swim, look->exchange_id, look->seq_no);
@@ -131,9 +125,8 @@ static void who_is_back_within_a_second_is_alive(void **state)
     assert_alive_and_left_alone();
 }
 
-static void a_helper_that_says_nothing_makes_a_suspect_and_a_recheck(void **state)
+static void a_helper_that_says_nothing_makes_a_suspect_and_a_recheck(void **)
 {
-    (void)state;
     const struct rf_swim_probe *look = recheck("b");
     refuse(look);
     assert_string_equal(run_ms(499), "");
@@ -150,9 +143,8 @@ static void a_helper_that_says_nothing_makes_a_suspect_and_a_recheck(void **stat
     assert_string_equal(run_ms(0), "leave:a");
 }
 
-static void who_is_silent_at_the_recheck_is_suspected_as_ever(void **state)
+static void who_is_silent_at_the_recheck_is_suspected_as_ever(void **)
 {
-    (void)state;
     const struct rf_swim_probe *look = recheck("b");
     say(RF_MESSAGE_NACK, look->seq_no);
     run_ms(500);
@@ -160,9 +152,8 @@ static void who_is_silent_at_the_recheck_is_suspected_as_ever(void **state)
     assert_false(look->is_active);
 }
 
-static void who_objects_meanwhile_is_alive(void **state)
+static void who_objects_meanwhile_is_alive(void **)
 {
-    (void)state;
     const struct rf_swim_probe *look = recheck("b");
     hear_alive("a", 2);
     say(RF_MESSAGE_NACK, look->seq_no);
@@ -171,9 +162,8 @@ static void who_objects_meanwhile_is_alive(void **state)
     assert_int_equal(node("a")->state, RF_NODE_ALIVE);
 }
 
-static void refusals_from_before_a_pause_of_ours_do_not_count(void **state)
+static void refusals_from_before_a_pause_of_ours_do_not_count(void **)
 {
-    (void)state;
     const struct rf_swim_probe *look = recheck("b");
     uint64_t exchange_id = look->exchange_id;
     tick_at(now_ns + 20000 * MS); /* we were stopped, and "a" is back since */
@@ -185,9 +175,8 @@ static void refusals_from_before_a_pause_of_ours_do_not_count(void **state)
     assert_int_equal(swim->stats.suspicions, 0);
 }
 
-static void others_are_probed_while_a_recheck_is_due(void **state)
+static void others_are_probed_while_a_recheck_is_due(void **)
 {
-    (void)state;
     first_look("b");
     refuse(&swim->probe);
     run_ms(500);
@@ -198,9 +187,8 @@ static void others_are_probed_while_a_recheck_is_due(void **state)
     assert_true(swim->probe.is_active && swim->more_probes[0].is_active);
 }
 
-static void more_than_fit_are_suspected(void **state)
+static void more_than_fit_are_suspected(void **)
 {
-    (void)state;
     first_look("b");
     swim->more_probes_end = RF_SWIM_MORE_PROBES_MAX;
     for (size_t i = 0; i < RF_SWIM_MORE_PROBES_MAX; i++) {

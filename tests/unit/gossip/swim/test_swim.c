@@ -8,9 +8,8 @@
 
 /* ---- alive ---- */
 
-static void alive_of_an_unknown_node_is_a_join_and_is_gossiped(void **state)
+static void alive_of_an_unknown_node_is_a_join_and_is_gossiped(void **)
 {
-    (void)state;
     drain_queue();
     assert_string_equal(hear_alive("a", 1), "join:a");
     assert_int_equal(node("a")->state, RF_NODE_ALIVE);
@@ -20,9 +19,8 @@ static void alive_of_an_unknown_node_is_a_join_and_is_gossiped(void **state)
     assert_null(node("b"));
 }
 
-static void alive_with_incompatible_versions_is_dropped(void **state)
+static void alive_with_incompatible_versions_is_dropped(void **)
 {
-    (void)state;
     static const uint8_t bad[][RF_VSN_SIZE] = {
         {0, 5, 2, 2, 5, 4}, {1, 0, 2, 2, 5, 4}, {5, 1, 2, 2, 5, 4}, {3, 5, 3, 2, 5, 4},
         {1, 5, 2, 0, 0, 0}, {1, 5, 2, 2, 3, 3}, {1, 5, 2, 5, 6, 5}};
@@ -34,18 +32,16 @@ static void alive_with_incompatible_versions_is_dropped(void **state)
     }
 }
 
-static void alive_without_a_port_has_ours(void **state)
+static void alive_without_a_port_has_ours(void **)
 {
-    (void)state;
     struct rf_message message = alive("a", 1);
     message.alive.address.port = 0;
     assert_string_equal(receive(&message), "join:a");
     assert_int_equal(node("a")->address.port, 7946);
 }
 
-static void alive_from_another_address_is_a_conflict_unless_the_node_left(void **state)
+static void alive_from_another_address_is_a_conflict_unless_the_node_left(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     struct rf_message moved = alive("a", 9);
     moved.alive.address = address_of("z");
@@ -62,9 +58,8 @@ static void alive_from_another_address_is_a_conflict_unless_the_node_left(void *
     assert_int_equal(node("a")->address.ip[3], 'z');
 }
 
-static void alive_in_the_mapped_form_of_the_address_is_a_conflict(void **state)
+static void alive_in_the_mapped_form_of_the_address_is_a_conflict(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     struct rf_message mapped = alive("a", 2);
     mapped.alive.address = (struct rf_address){
@@ -72,9 +67,8 @@ static void alive_in_the_mapped_form_of_the_address_is_a_conflict(void **state)
     assert_string_equal(receive(&mapped), "conflict:a");
 }
 
-static void alive_ends_a_suspicion_only_if_it_is_newer(void **state)
+static void alive_ends_a_suspicion_only_if_it_is_newer(void **)
 {
-    (void)state;
     hear_alive("a", 3);
     hear_suspect("a", 3, "b");
     assert_string_equal(hear_alive("a", 3), "");
@@ -84,9 +78,8 @@ static void alive_ends_a_suspicion_only_if_it_is_newer(void **state)
     assert_int_equal(swim->suspects.count, 0);
 }
 
-static void alive_with_other_metadata_is_an_update(void **state)
+static void alive_with_other_metadata_is_an_update(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     struct rf_message message = alive("a", 2);
     message.alive.meta = rf_slice_text("web");
@@ -94,9 +87,8 @@ static void alive_with_other_metadata_is_an_update(void **state)
     assert_memory_equal(node("a")->meta, "web", 3);
 }
 
-static void alive_about_us_that_is_not_ours_is_refuted(void **state)
+static void alive_about_us_that_is_not_ours_is_refuted(void **)
 {
-    (void)state;
     struct rf_message ours = alive("me", 1);
     ours.alive.address = address_of("m");
     receive(&ours); /* our own, come back */
@@ -111,18 +103,16 @@ static void alive_about_us_that_is_not_ours_is_refuted(void **state)
     assert_int_equal(swim->self->meta_size, 0);
 }
 
-static void alive_of_a_returned_node_makes_us_tell_it_of_its_death(void **state)
+static void alive_of_a_returned_node_makes_us_tell_it_of_its_death(void **)
 {
-    (void)state;
     hear_alive("a", 5);
     hear_dead("a", 5, "b");
     assert_string_equal(hear_alive("a", 1), "dead>a");
     assert_string_equal(hear_alive("a", 6), "join:a");
 }
 
-static void nodes_above_the_limit_are_not_let_in(void **state)
+static void nodes_above_the_limit_are_not_let_in(void **)
 {
-    (void)state;
     swim->nodes.count_max = 2;
     assert_string_equal(hear_alive("a", 1), "join:a");
     assert_string_equal(hear_alive("b", 1), "");
@@ -131,9 +121,8 @@ static void nodes_above_the_limit_are_not_let_in(void **state)
 
 /* ---- suspect, dead, purging ---- */
 
-static void suspect_moves_only_alive_nodes(void **state)
+static void suspect_moves_only_alive_nodes(void **)
 {
-    (void)state;
     assert_string_equal(hear_suspect("a", 1, "b"), ""); /* unknown */
     assert_null(node("a"));
     hear_alive("a", 2);
@@ -147,9 +136,8 @@ static void suspect_moves_only_alive_nodes(void **state)
     assert_int_equal(node("a")->state, RF_NODE_DEAD);
 }
 
-static void suspect_again_confirms_and_is_gossiped_once_for_each_accuser(void **state)
+static void suspect_again_confirms_and_is_gossiped_once_for_each_accuser(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_alive("b", 1);
     hear_alive("c", 1);
@@ -163,9 +151,8 @@ static void suspect_again_confirms_and_is_gossiped_once_for_each_accuser(void **
     assert_true(node("a")->suspicion->deadline_ns < first_ns);
 }
 
-static void suspect_that_does_not_refute_in_time_is_dead(void **state)
+static void suspect_that_does_not_refute_in_time_is_dead(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_suspect("a", 1, "b");
     uint64_t start_ns = now_ns;
@@ -178,9 +165,8 @@ static void suspect_that_does_not_refute_in_time_is_dead(void **state)
     assert_string_equal(declared_dead, "a by me");
 }
 
-static void accusations_against_us_are_refuted_with_a_higher_incarnation(void **state)
+static void accusations_against_us_are_refuted_with_a_higher_incarnation(void **)
 {
-    (void)state;
     hear_suspect("me", 40, "b");
     assert_int_equal(swim->incarnation, 41);
     hear_dead("me", 90, "b");
@@ -191,9 +177,8 @@ static void accusations_against_us_are_refuted_with_a_higher_incarnation(void **
     assert_int_equal(swim->self->state, RF_NODE_ALIVE);
 }
 
-static void an_accuser_is_answered_alone_however_often_it_asks(void **state)
+static void an_accuser_is_answered_alone_however_often_it_asks(void **)
 {
-    (void)state;
     hear_alive("b", 1);
     drain_queue();
     assert_string_equal(hear_suspect("me", 5, "b"), "alive>b");
@@ -205,9 +190,8 @@ static void an_accuser_is_answered_alone_however_often_it_asks(void **state)
     assert_string_equal(hear_suspect("me", 5, "me"), "");
 }
 
-static void an_accuser_tells_the_accused_in_each_interval(void **state)
+static void an_accuser_tells_the_accused_in_each_interval(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_alive("b", 1);
     hear_suspect("a", 1, "me");
@@ -224,9 +208,8 @@ static void an_accuser_tells_the_accused_in_each_interval(void **state)
     assert_string_equal(outputs(), "");
 }
 
-static void a_confirmation_after_the_time_is_over_leaves_time_for_a_refutation(void **state)
+static void a_confirmation_after_the_time_is_over_leaves_time_for_a_refutation(void **)
 {
-    (void)state;
     const char *names[] = {"a", "b", "c", "d"};
     for (size_t i = 0; i < 4; i++) {
         hear_alive(names[i], 1);
@@ -239,9 +222,8 @@ static void a_confirmation_after_the_time_is_over_leaves_time_for_a_refutation(v
     assert_int_equal(node("a")->suspicion->deadline_ns, now_ns + 200 * MS);
 }
 
-static void incarnations_neither_wrap_nor_freeze_us(void **state)
+static void incarnations_neither_wrap_nor_freeze_us(void **)
 {
-    (void)state;
     hear_suspect("me", UINT32_MAX, "b");
     assert_int_equal(swim->incarnation, 1);
     assert_int_equal(swim->stats.dropped_out_of_range, 1);
@@ -256,9 +238,8 @@ static void incarnations_neither_wrap_nor_freeze_us(void **state)
     assert_null(node("a"));
 }
 
-static void dead_from_the_node_itself_is_left(void **state)
+static void dead_from_the_node_itself_is_left(void **)
 {
-    (void)state;
     assert_string_equal(hear_dead("a", 1, "a"), ""); /* unknown */
     hear_alive("a", 2);
     assert_string_equal(hear_dead("a", 1, "a"), ""); /* old */
@@ -273,9 +254,8 @@ static void dead_from_the_node_itself_is_left(void **state)
     assert_string_equal(declared_dead, "b by a");
 }
 
-static void dead_nodes_are_removed_after_a_while(void **state)
+static void dead_nodes_are_removed_after_a_while(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_dead("a", 1, "b");
     rf_swim_purge(swim, now_ns + 30000 * MS);
@@ -287,9 +267,8 @@ static void dead_nodes_are_removed_after_a_while(void **state)
 
 /* ---- push/pull ---- */
 
-static void merge_takes_death_for_a_suspicion_and_learns_no_dead(void **state)
+static void merge_takes_death_for_a_suspicion_and_learns_no_dead(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_alive("b", 1);
     hear_alive("c", 1);
@@ -320,9 +299,8 @@ static bool trusts_verdict_on(const char *name)
     return suspicion->deadline_ns == now_ns + suspicion->params.min_ns;
 }
 
-static void only_a_new_registry_trusts_the_deaths_in_a_merge(void **state)
+static void only_a_new_registry_trusts_the_deaths_in_a_merge(void **)
 {
-    (void)state;
     /* With fewer nodes, every suspicion has the minimum timeout. */
     hear_alive("x", 1);
     hear_alive("y", 1);
@@ -335,9 +313,8 @@ static void only_a_new_registry_trusts_the_deaths_in_a_merge(void **state)
     assert_false(trusts_verdict_on("c"));
 }
 
-static void a_node_driven_to_out_of_range_incarnations_is_heard_when_it_is_called(void **state)
+static void a_node_driven_to_out_of_range_incarnations_is_heard_when_it_is_called(void **)
 {
-    (void)state;
     const uint32_t driven = UINT32_C(1) << 31; /* what refutes the highest that is believed */
     const struct rf_push_node_state states[] = {state_of("a", driven, RF_NODE_ALIVE),
                                                 state_of("b", driven, RF_NODE_ALIVE),
@@ -363,9 +340,8 @@ static void a_node_driven_to_out_of_range_incarnations_is_heard_when_it_is_calle
     assert_int_equal(node("c")->incarnation, driven);
 }
 
-static void a_node_at_the_end_of_its_incarnations_lives_as_long_as_it_answers(void **state)
+static void a_node_at_the_end_of_its_incarnations_lives_as_long_as_it_answers(void **)
 {
-    (void)state;
     const struct rf_push_node_state states[] = {state_of("a", UINT32_MAX, RF_NODE_ALIVE)};
     hear_alive("a", 1);
     assert_int_equal(merge_from(address_of("a"), states, 1), 0);
@@ -387,9 +363,8 @@ static void a_node_at_the_end_of_its_incarnations_lives_as_long_as_it_answers(vo
     assert_string_equal(hear_alive("a", UINT32_MAX), "");
 }
 
-static void merge_is_refused_entirely_if_one_node_speaks_another_version(void **state)
+static void merge_is_refused_entirely_if_one_node_speaks_another_version(void **)
 {
-    (void)state;
     struct rf_push_node_state states[] = {state_of("a", 1, RF_NODE_ALIVE),
                                           state_of("b", 1, RF_NODE_DEAD)};
     memcpy(states[1].vsn, (const uint8_t[]){1, 5, 2, 0, 0, 0}, RF_VSN_SIZE);
@@ -398,9 +373,8 @@ static void merge_is_refused_entirely_if_one_node_speaks_another_version(void **
     assert_int_equal(swim->stats.push_pulls_refused, 1);
 }
 
-static void push_pulls_get_rarer_as_the_cluster_grows(void **state)
+static void push_pulls_get_rarer_as_the_cluster_grows(void **)
 {
-    (void)state;
     static const struct {
         size_t others;
         uint64_t scale;
@@ -409,7 +383,7 @@ static void push_pulls_get_rarer_as_the_cluster_grows(void **state)
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         for (; added < cases[i].others; added++) {
             char name[8];
-            (void)snprintf(name, sizeof(name), "n%zu", added);
+            snprintf(name, sizeof(name), "n%zu", added);
             hear_alive(name, 1);
         }
         swim->push_pull_at_ns = now_ns;
@@ -423,9 +397,8 @@ static void push_pulls_get_rarer_as_the_cluster_grows(void **state)
 
 /* ---- probes and awareness ---- */
 
-static void ping_is_answered_if_it_is_for_us(void **state)
+static void ping_is_answered_if_it_is_for_us(void **)
 {
-    (void)state;
     hear_alive("s", 1);
     drain_queue();
     struct rf_message ping = {
@@ -439,9 +412,8 @@ static void ping_is_answered_if_it_is_for_us(void **state)
     assert_string_equal(receive(&ping), "ack>\xfa");
 }
 
-static void unknown_peers_that_know_our_name_are_called_back_a_few_times(void **state)
+static void unknown_peers_that_know_our_name_are_called_back_a_few_times(void **)
 {
-    (void)state;
     struct rf_message ping = {
         .type = RF_MESSAGE_PING,
         .ping = {.seq_no = 5, .node = rf_slice_text("me"), .source = anywhere}};
@@ -458,9 +430,8 @@ static void unknown_peers_that_know_our_name_are_called_back_a_few_times(void **
     assert_int_equal(swim->stats.unknown_peer_syncs, RF_SWIM_REVERSE_SYNCS_MAX);
 }
 
-static void members_are_not_called_back(void **state)
+static void members_are_not_called_back(void **)
 {
-    (void)state;
     const struct rf_address member = address_of("s");
     struct rf_message ping = {.type = RF_MESSAGE_PING,
                               .ping = {.seq_no = 5, .node = rf_slice_text("me")}};
@@ -471,9 +442,8 @@ static void members_are_not_called_back(void **state)
     assert_int_equal(swim->stats.unknown_peer_syncs, 0);
 }
 
-static void messages_of_ours_carry_broadcasts(void **state)
+static void messages_of_ours_carry_broadcasts(void **)
 {
-    (void)state;
     hear_alive("s", 1);
     drain_queue();
     hear_alive("a", 1);
@@ -491,9 +461,8 @@ static struct rf_message relay_request(uint32_t seq_no, bool nack)
                                                  .source = address_of("s")}};
 }
 
-static void indirect_ping_is_relayed_and_its_ack_or_nack_returned(void **state)
+static void indirect_ping_is_relayed_and_its_ack_or_nack_returned(void **)
 {
-    (void)state;
     hear_alive("s", 1);
     hear_alive("t", 1);
     drain_queue();
@@ -518,9 +487,8 @@ static void indirect_ping_is_relayed_and_its_ack_or_nack_returned(void **state)
     assert_int_equal(swim->stats.dropped_relays_max, 5);
 }
 
-static void probe_that_is_acked_lowers_the_awareness_score(void **state)
+static void probe_that_is_acked_lowers_the_awareness_score(void **)
 {
-    (void)state;
     swim->awareness = 2;
     start_probe(nullptr);
     struct rf_message ack = {.type = RF_MESSAGE_ACK, .ack = {.seq_no = swim->probe.seq_no + 1}};
@@ -533,9 +501,8 @@ static void probe_that_is_acked_lowers_the_awareness_score(void **state)
     assert_int_equal(swim->awareness, 1);
 }
 
-static void probe_without_ack_asks_others_and_tcp_then_suspects(void **state)
+static void probe_without_ack_asks_others_and_tcp_then_suspects(void **)
 {
-    (void)state;
     start_probe("b");
     tick_at(now_ns + 500 * MS);
     assert_string_equal(outputs(), "indirectPing>b tcp-ping>a");
@@ -547,18 +514,16 @@ static void probe_without_ack_asks_others_and_tcp_then_suspects(void **state)
     assert_int_equal(swim->exchanges_count, 0);
 }
 
-static void probe_without_nacks_raises_the_awareness_score(void **state)
+static void probe_without_nacks_raises_the_awareness_score(void **)
 {
-    (void)state;
     start_probe("b");
     tick_at(now_ns + 500 * MS);
     tick_at(now_ns + 500 * MS);
     assert_int_equal(swim->awareness, 1);
 }
 
-static void probe_that_tcp_answers_is_no_failure(void **state)
+static void probe_that_tcp_answers_is_no_failure(void **)
 {
-    (void)state;
     start_probe(nullptr);
     tick_at(now_ns + 500 * MS);
     assert_string_equal(outputs(), "tcp-ping>a");
@@ -568,9 +533,8 @@ static void probe_that_tcp_answers_is_no_failure(void **state)
     assert_int_equal(swim->stats.probes_tcp, 1);
 }
 
-static void probe_of_a_suspect_tells_it_of_the_suspicion(void **state)
+static void probe_of_a_suspect_tells_it_of_the_suspicion(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_suspect("a", 1, "b");
     drain_queue();
@@ -579,9 +543,8 @@ static void probe_of_a_suspect_tells_it_of_the_suspicion(void **state)
     assert_string_equal(outputs(), "ping>a suspect>a");
 }
 
-static void probes_skip_the_dead_and_ourselves(void **state)
+static void probes_skip_the_dead_and_ourselves(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_dead("a", 1, "a");
     drain_queue();
@@ -593,9 +556,8 @@ static void probes_skip_the_dead_and_ourselves(void **state)
     assert_int_equal(swim->stats.probes, 0);
 }
 
-static void the_dead_are_told_of_it_until_they_are_removed(void **state)
+static void the_dead_are_told_of_it_until_they_are_removed(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_dead("a", 1, "b");
     uint64_t dead_ns = now_ns;
@@ -614,9 +576,8 @@ static void the_dead_are_told_of_it_until_they_are_removed(void **state)
 
 /* ---- gossip and leaving ---- */
 
-static void gossip_goes_to_the_lately_dead_but_not_to_who_left(void **state)
+static void gossip_goes_to_the_lately_dead_but_not_to_who_left(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     hear_alive("b", 1);
     hear_dead("a", 1, "x");
@@ -629,9 +590,8 @@ static void gossip_goes_to_the_lately_dead_but_not_to_who_left(void **state)
     assert_string_equal(outputs(), "");
 }
 
-static void broadcast_after_idle_goes_out_at_once_and_then_at_the_interval(void **state)
+static void broadcast_after_idle_goes_out_at_once_and_then_at_the_interval(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     drain_queue();
     swim->probe_at_ns = swim->push_pull_at_ns = swim->catch_up_at_ns = UINT64_MAX;
@@ -649,9 +609,8 @@ static void broadcast_after_idle_goes_out_at_once_and_then_at_the_interval(void 
     assert_string_equal(outputs(), "alive>a");
 }
 
-static void leave_is_done_when_the_others_were_told(void **state)
+static void leave_is_done_when_the_others_were_told(void **)
 {
-    (void)state;
     hear_alive("a", 1);
     drain_queue();
     swim->probe_at_ns = swim->push_pull_at_ns = swim->catch_up_at_ns = UINT64_MAX;
@@ -667,9 +626,8 @@ static void leave_is_done_when_the_others_were_told(void **state)
     assert_string_equal(hear_dead("me", 9, "b"), ""); /* nothing is refuted any more */
 }
 
-static void update_is_announced_with_the_next_incarnation(void **state)
+static void update_is_announced_with_the_next_incarnation(void **)
 {
-    (void)state;
     drain_queue();
     assert_int_equal(rf_swim_update(swim, now_ns, rf_slice_text("db")), 0);
     assert_string_equal(outputs(), "update:me");
@@ -677,9 +635,8 @@ static void update_is_announced_with_the_next_incarnation(void **state)
     assert_int_equal(swim->queue.count, 1);
 }
 
-static void configurations_out_of_range_are_refused(void **state)
+static void configurations_out_of_range_are_refused(void **)
 {
-    (void)state;
     struct rf_swim_config good;
     rf_swim_config_init(&good, RF_GOSSIP_WAN);
     good.name = "n";

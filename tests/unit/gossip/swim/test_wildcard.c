@@ -26,9 +26,8 @@ static struct rf_address address_of(char c, uint16_t port)
     return (struct rf_address){.ip = {10, 0, 0, (uint8_t)c}, .ip_size = 4, .port = port};
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     struct rf_swim_config config;
     rf_swim_config_init(&config, RF_GOSSIP_LAN);
     config.name = "me";
@@ -37,9 +36,8 @@ static int setup(void **state)
     return rf_swim_new(&config, &out, 5, now_ns, &swim, nullptr);
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     rf_swim_free(swim);
     rf_records_fini(&out);
     return 0;
@@ -86,9 +84,8 @@ static int notices_count(void)
     return count;
 }
 
-static void a_node_with_a_wildcard_is_where_it_pings_from(void **state)
+static void a_node_with_a_wildcard_is_where_it_pings_from(void **)
 {
-    (void)state;
     const struct rf_address first = address_of('s', 7946);
     const struct rf_address second = address_of('t', 7946);
     hear_alive("s", wildcard);
@@ -103,9 +100,8 @@ static void a_node_with_a_wildcard_is_where_it_pings_from(void **state)
     assert_true(rf_address_equal(&node->address, &wildcard)); /* what others are told */
 }
 
-static void a_node_with_an_address_is_there_wherever_it_pings_from(void **state)
+static void a_node_with_an_address_is_there_wherever_it_pings_from(void **)
 {
-    (void)state;
     const struct rf_address announced = address_of('s', 7946);
     hear_alive("s", announced);
     hear_ping("s", address_of('t', 7946));
@@ -115,9 +111,8 @@ static void a_node_with_an_address_is_there_wherever_it_pings_from(void **state)
 }
 
 /* A state that somebody else tells says nothing of where the node is. */
-static void a_stream_tells_the_address_of_its_sender_only(void **state)
+static void a_stream_tells_the_address_of_its_sender_only(void **)
 {
-    (void)state;
     const struct rf_address expected = address_of('s', 7946);
     hear_alive("other", address_of('o', 7370));
     hear_alive("s", wildcard);
@@ -132,16 +127,15 @@ static void a_stream_tells_the_address_of_its_sender_only(void **state)
 }
 
 /* Each look goes through all nodes, and anybody can tell of 65536 that do not exist. */
-static void a_state_of_many_wildcards_costs_few_scans(void **state)
+static void a_state_of_many_wildcards_costs_few_scans(void **)
 {
-    (void)state;
     const struct rf_address expected = address_of('s', 7946);
     char name[16];
     hear_alive("other", address_of('o', 7370));
     hear_alive("s", wildcard);
     swim->inbound_peer = address_of('o', 50000);
     for (int i = 0; i < 100; i++) {
-        (void)snprintf(name, sizeof(name), "invented-%d", i);
+        snprintf(name, sizeof(name), "invented-%d", i);
         hear_alive(name, wildcard);
         rf_swim_wildcard_merged(swim, rf_slice_text(name), false);
     }

@@ -48,23 +48,20 @@ static bool put(const char *name, const char *message)
     return is_queued;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rf_broadcast_init(&queue, 8, 100, 1);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rf_broadcast_fini(&queue);
     return 0;
 }
 
-static void broadcast_takes_the_least_sent_first(void **state)
+static void broadcast_takes_the_least_sent_first(void **)
 {
-    (void)state;
     put("", "old");
     assert_string_equal(take(100, 9), "old");
     put("", "new");
@@ -73,9 +70,8 @@ static void broadcast_takes_the_least_sent_first(void **state)
     assert_string_equal(take(100, 9), "x new old");
 }
 
-static void broadcast_takes_the_largest_that_fits_and_of_equals_the_newest(void **state)
+static void broadcast_takes_the_largest_that_fits_and_of_equals_the_newest(void **)
 {
-    (void)state;
     put("", "aaaa");
     put("", "bb");
     put("", "cccccccc");
@@ -86,9 +82,8 @@ static void broadcast_takes_the_largest_that_fits_and_of_equals_the_newest(void 
     assert_string_equal(take(2, 9), "");
 }
 
-static void broadcast_is_finished_when_sent_often_enough(void **state)
+static void broadcast_is_finished_when_sent_often_enough(void **)
 {
-    (void)state;
     assert_true(
         rf_broadcast_queue(&queue, rf_slice_text("n"), rf_slice_text("bye"), RF_BROADCAST_LEAVE));
     for (int i = 0; i < 3; i++) {
@@ -100,9 +95,8 @@ static void broadcast_is_finished_when_sent_often_enough(void **state)
     assert_int_equal(queue.count, 0);
 }
 
-static void broadcast_that_nobody_waits_for_is_sent_more_often_in_a_small_cluster(void **state)
+static void broadcast_that_nobody_waits_for_is_sent_more_often_in_a_small_cluster(void **)
 {
-    (void)state;
     struct rf_broadcast_limits limits = {
         .bytes = 100, .overhead = 2, .count = 127, .transmit_limit = 2, .transmit_min = 3};
     put("n", "news");
@@ -116,9 +110,8 @@ static void broadcast_that_nobody_waits_for_is_sent_more_often_in_a_small_cluste
     }
 }
 
-static void broadcast_of_a_name_replaces_the_one_before(void **state)
+static void broadcast_of_a_name_replaces_the_one_before(void **)
 {
-    (void)state;
     assert_true(
         rf_broadcast_queue(&queue, rf_slice_text("n"), rf_slice_text("alive"), RF_BROADCAST_LEAVE));
     put("m", "other");
@@ -129,9 +122,8 @@ static void broadcast_of_a_name_replaces_the_one_before(void **state)
     assert_int_equal(queue.names.table.count, 0);
 }
 
-static void broadcast_drops_the_most_sent_when_full(void **state)
+static void broadcast_drops_the_most_sent_when_full(void **)
 {
-    (void)state;
     rf_broadcast_fini(&queue);
     rf_broadcast_init(&queue, 2, 100, 1);
     put("", "first");
@@ -143,9 +135,8 @@ static void broadcast_drops_the_most_sent_when_full(void **state)
     assert_string_equal(take(100, 9), "second third");
 }
 
-static void broadcast_that_never_fits_is_not_queued_and_counts_as_finished(void **state)
+static void broadcast_that_never_fits_is_not_queued_and_counts_as_finished(void **)
 {
-    (void)state;
     rf_broadcast_fini(&queue);
     rf_broadcast_init(&queue, 2, 4, 1);
     assert_false(rf_broadcast_queue(&queue, rf_slice(nullptr, 0), rf_slice_text("12345"),
@@ -155,9 +146,8 @@ static void broadcast_that_never_fits_is_not_queued_and_counts_as_finished(void 
     assert_true(put("", "1234"));
 }
 
-static void broadcast_takes_no_more_than_the_count_allows(void **state)
+static void broadcast_takes_no_more_than_the_count_allows(void **)
 {
-    (void)state;
     rf_broadcast_fini(&queue);
     rf_broadcast_init(&queue, 200, 4, 1);
     for (int i = 0; i < 200; i++) {
@@ -173,9 +163,8 @@ static void broadcast_takes_no_more_than_the_count_allows(void **state)
     rf_broadcast_check(&queue);
 }
 
-static void broadcast_limit_grows_with_the_digits_of_the_cluster(void **state)
+static void broadcast_limit_grows_with_the_digits_of_the_cluster(void **)
 {
-    (void)state;
     static const struct {
         size_t n;
         uint32_t limit;

@@ -33,9 +33,8 @@ static void check_first(const struct rf_suspects *suspects, struct rf_node *cons
     assert_true(count == 0 || suspects->list[0]->suspicion->deadline_ns == first_ns);
 }
 
-static void the_first_to_die_stands_in_front(void **state)
+static void the_first_to_die_stands_in_front(void **)
 {
-    (void)state;
     struct rf_random random = {.state = 1};
     struct rf_suspects suspects = {};
     struct rf_node *nodes[NODES];

@@ -14,9 +14,8 @@
 
 #define MS UINT64_C(1000000)
 
-static void suspicion_times_follow_the_size_of_the_table(void **state)
+static void suspicion_times_follow_the_size_of_the_table(void **)
 {
-    (void)state;
     static const struct {
         size_t n;
         uint32_t k;
@@ -31,9 +30,8 @@ static void suspicion_times_follow_the_size_of_the_table(void **state)
     }
 }
 
-static void suspicion_gets_shorter_with_each_confirmation(void **state)
+static void suspicion_gets_shorter_with_each_confirmation(void **)
 {
-    (void)state;
     struct rf_suspicion_params params = rf_suspicion_params(4, 6, 1000 * MS, 4);
     assert_int_equal(rf_suspicion_timeout_ns(&params, 0), 24000 * MS);
     assert_int_equal(rf_suspicion_timeout_ns(&params, 1), 11381 * MS);
@@ -47,9 +45,8 @@ static void suspicion_gets_shorter_with_each_confirmation(void **state)
     assert_int_equal(suspicion.deadline_ns, 5000 * MS);
 }
 
-static void suspicion_counts_every_accuser_once_and_no_more_than_k(void **state)
+static void suspicion_counts_every_accuser_once_and_no_more_than_k(void **)
 {
-    (void)state;
     struct rf_suspicion_params params = rf_suspicion_params(4, 6, 1000 * MS, 10);
     struct rf_suspicion suspicion;
     rf_suspicion_start(&suspicion, &params, 0, 7);
@@ -61,9 +58,8 @@ static void suspicion_counts_every_accuser_once_and_no_more_than_k(void **state)
     assert_int_equal(suspicion.confirmations, 2);
 }
 
-static void suspicion_in_a_cluster_of_three_starts_at_the_minimum(void **state)
+static void suspicion_in_a_cluster_of_three_starts_at_the_minimum(void **)
 {
-    (void)state;
     struct rf_suspicion_params params = rf_suspicion_params(4, 6, 1000 * MS, 3);
     struct rf_suspicion suspicion;
     rf_suspicion_start(&suspicion, &params, 0, 7);
@@ -71,9 +67,8 @@ static void suspicion_in_a_cluster_of_three_starts_at_the_minimum(void **state)
     assert_false(rf_suspicion_confirm(&suspicion, 8));
 }
 
-static void suspicion_takes_no_more_confirmations_than_its_limit(void **state)
+static void suspicion_takes_no_more_confirmations_than_its_limit(void **)
 {
-    (void)state;
     struct rf_suspicion_params params = rf_suspicion_params(1000, 6, 1000 * MS, 100000);
     assert_int_equal(params.k, RF_SUSPICION_CONFIRMATIONS_MAX);
     struct rf_suspicion suspicion;

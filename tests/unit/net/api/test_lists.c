@@ -104,9 +104,8 @@ static void publish(bool has_shares)
     }
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
     rf_publisher_init(&publisher, &sample_commit(table)->published);
     for (unsigned i = 0; i < MEMBERS; i++) {
@@ -120,9 +119,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rf_encoder_remove_client(&client);
     rf_encoder_free(encoder);
     rf_watches_fini(&watches);
@@ -132,10 +130,8 @@ static int tear_down(void **state)
     return close(wake_fd);
 }
 
-static void ignore_wake(void *unused, struct rf_client_state *woken)
+static void ignore_wake(void *, struct rf_client_state *)
 {
-    (void)unused;
-    (void)woken;
 }
 
 static void await_body(const struct rf_body_wait *wait)
@@ -201,9 +197,8 @@ static void replace_the_group(void)
     }
 }
 
-static void a_list_that_reuses_bytes_equals_a_fresh_one_in_each_format(void **state)
+static void a_list_that_reuses_bytes_equals_a_fresh_one_in_each_format(void **)
 {
-    (void)state;
     for (unsigned round = 0; round < ROUNDS; round++) {
         if (round == ROUNDS / 2) {
             replace_the_group();
@@ -254,9 +249,8 @@ static unsigned count_encoded_members(void)
     return written_count;
 }
 
-static void only_changed_members_are_encoded_again(void **state)
+static void only_changed_members_are_encoded_again(void **)
 {
-    (void)state;
     assert_int_equal(count_encoded_members(), MEMBERS);
     for (unsigned i = 0; i < 3; i++) {
         drop("web", i);
@@ -307,9 +301,8 @@ static unsigned count_stable_targets(const struct rf_writer *text)
     return count;
 }
 
-static void a_list_in_parts_has_each_member_that_ran_throughout_once(void **state)
+static void a_list_in_parts_has_each_member_that_ran_throughout_once(void **)
 {
-    (void)state;
     constexpr int STABLE_COUNT = 90;
     for (unsigned i = 0; i < STABLE_COUNT; i++) { /* change_at_random has only smaller numbers */
         put(i % 2 == 0 ? "web" : "zoo", 1000 * i + 999, RF_MEMBER_ALIVE);
@@ -336,9 +329,8 @@ static void a_list_in_parts_has_each_member_that_ran_throughout_once(void **stat
     }
 }
 
-static void a_list_in_parts_breaks_if_its_headers_would_be_untrue(void **state)
+static void a_list_in_parts_breaks_if_its_headers_would_be_untrue(void **)
 {
-    (void)state;
     const struct rf_freshness current = {.current_s = RF_WAIT_S_MAX, .alone_s = RF_WAIT_S_MAX};
     const struct rf_freshness alone = {.alone_s = RF_WAIT_S_MAX};
     const struct {
@@ -367,9 +359,8 @@ static void a_list_in_parts_breaks_if_its_headers_would_be_untrue(void **state)
     }
 }
 
-static void a_shortage_of_buffers_refuses_a_new_list_and_shrinks_the_parts_of_others(void **state)
+static void a_shortage_of_buffers_refuses_a_new_list_and_shrinks_the_parts_of_others(void **)
 {
-    (void)state;
     constexpr int STABLE_COUNT = 90;
     for (unsigned i = 0; i < STABLE_COUNT; i++) {
         put("web", 1000 * i + 999, RF_MEMBER_ALIVE);

@@ -107,9 +107,8 @@ static void set_cluster_state(enum rf_cluster_state cluster_state)
     publish();
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     table = sample_member_table();
     rf_watches_init(&watches, &counters);
     pool = (struct rf_buffer_pool){.size_max = 8 << 20};
@@ -126,9 +125,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rf_http_protocol.end(&peer);
     rf_watches_fini(&watches);
     rf_buffer_pool_fini(&pool);
@@ -137,9 +135,8 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void first_bytes_tell_the_version_of_http(void **state)
+static void first_bytes_tell_the_version_of_http(void **)
 {
-    (void)state;
     static const struct {
         const char *bytes;
         const struct rf_protocol *protocol;
@@ -162,9 +159,8 @@ static void first_bytes_tell_the_version_of_http(void **state)
     }
 }
 
-static void a_control_character_is_found_beside_any_byte_at_any_place(void **state)
+static void a_control_character_is_found_beside_any_byte_at_any_place(void **)
 {
-    (void)state;
     for (unsigned pair = 0; pair < 65536; pair++) {
         for (size_t at = 0; at < 10; at++) {
             uint8_t text[] = "ordinary text";
@@ -176,9 +172,8 @@ static void a_control_character_is_found_beside_any_byte_at_any_place(void **sta
     }
 }
 
-static void each_route_says_how_far_the_registry_can_be_trusted(void **state)
+static void each_route_says_how_far_the_registry_can_be_trusted(void **)
 {
-    (void)state;
     static const char *const routes[][2] = {
         {"/v1/match/web/k", "/v1/match/new/k"},
         {"/v1/owners/web/k", "/v1/owners/gone/k"},
@@ -220,9 +215,8 @@ static void each_route_says_how_far_the_registry_can_be_trusted(void **state)
     }
 }
 
-static void a_proxy_gets_only_current_answers_unless_it_allows_others(void **state)
+static void a_proxy_gets_only_current_answers_unless_it_allows_others(void **)
 {
-    (void)state;
     static const struct {
         struct rf_freshness freshness;
         const char *web, *etcd; /* in the replies about these groups, with allow=stale */
@@ -258,9 +252,8 @@ static void a_proxy_gets_only_current_answers_unless_it_allows_others(void **sta
     assert_has(get("/readyz?require=more"), "expected current");
 }
 
-static void a_registry_is_ready_from_its_first_catalog_until_it_leaves(void **state)
+static void a_registry_is_ready_from_its_first_catalog_until_it_leaves(void **)
 {
-    (void)state;
     rf_member_table_mark(table);
     rf_member_table_sweep(table);
     set_cluster_state(RF_CLUSTER_UNAVAILABLE);
@@ -279,9 +272,8 @@ static void leave(const char *group, const char *id)
     publish();
 }
 
-static void one_member_is_returned_with_its_details(void **state)
+static void one_member_is_returned_with_its_details(void **)
 {
-    (void)state;
     assert_has(get("/v1/groups/web/members/x"), "no member 'x' in the group 'web'");
     assert_has(get("/v1/groups/db/members/web-1"), " 404 ");
     const struct rf_member member = {.id = "web-1",
@@ -315,9 +307,8 @@ static void one_member_is_returned_with_its_details(void **state)
                "\"lease\",\"__meta_regfast_meta_a0\":\"2\",\"__meta_regfast_meta_a_b\":\"3\",");
 }
 
-static void a_group_that_may_exist_is_awaited(void **state)
+static void a_group_that_may_exist_is_awaited(void **)
 {
-    (void)state;
     assert_true(rf_member_table_set_freshness(
         table, (struct rf_freshness){.current_s = RF_WAIT_S_MAX, .is_warming_up = true}));
     publish();
@@ -331,9 +322,8 @@ static void a_group_that_may_exist_is_awaited(void **state)
     assert_has(after(1), "\"members\":[]}");
 }
 
-static void a_long_poll_ends_by_a_change_by_time_or_by_a_stop(void **state)
+static void a_long_poll_ends_by_a_change_by_time_or_by_a_stop(void **)
 {
-    (void)state;
     assert_string_equal(get("/v1/groups/web?wait=30s&since=" INSTANCE "-1"), "");
     join("other", "o");
     assert_string_equal(after(1), "");
@@ -357,9 +347,8 @@ static void a_long_poll_ends_by_a_change_by_time_or_by_a_stop(void **state)
     assert_has(heard, "Connection: close");
 }
 
-static void a_stream_follows_a_group_from_before_its_beginning_to_after_its_end(void **state)
+static void a_stream_follows_a_group_from_before_its_beginning_to_after_its_end(void **)
 {
-    (void)state;
     static const char empty[] =
         "\"snapshot\":true,\"stale\":false,\"removed\":[],\"members\":[]}\n\n";
     assert_has(get_with("/v1/groups/new", EVENTS), empty);
@@ -377,9 +366,8 @@ static void a_stream_follows_a_group_from_before_its_beginning_to_after_its_end(
     assert_has(after(1), empty);
 }
 
-static void a_stream_goes_on_after_a_break_and_tells_when_it_is_stale(void **state)
+static void a_stream_goes_on_after_a_break_and_tells_when_it_is_stale(void **)
 {
-    (void)state;
     join("web", "web-4");
     join("web", "web-5");
     assert_has(
@@ -394,9 +382,8 @@ static void a_stream_goes_on_after_a_break_and_tells_when_it_is_stale(void **sta
     assert_int_equal(status, RF_PROTOCOL_CLOSE);
 }
 
-static void a_server_that_stops_waits_a_moment_for_one_more_request(void **state)
+static void a_server_that_stops_waits_a_moment_for_one_more_request(void **)
 {
-    (void)state;
     context.is_stopping = true;
     context.drain_end_ns = context.now_ns + RF_S;
     assert_string_equal(say(""), "");
@@ -405,9 +392,8 @@ static void a_server_that_stops_waits_a_moment_for_one_more_request(void **state
     assert_int_equal(status, RF_PROTOCOL_CLOSE);
 }
 
-static void any_name_gives_valid_json_and_metrics(void **state)
+static void any_name_gives_valid_json_and_metrics(void **)
 {
-    (void)state;
     join("\"\\\xff", "<&>\xc3\xa9\xe2\x80\xa8");
     assert_has(
         get("/match?group=%22%5c%FF"),
@@ -415,9 +401,8 @@ static void any_name_gives_valid_json_and_metrics(void **state)
     assert_has(get("/metrics"), "{group=\"\\\"\\\\\\\\xff\"} 1.000000\n");
 }
 
-static void a_family_has_series_from_several_tables(void **state)
+static void a_family_has_series_from_several_tables(void **)
 {
-    (void)state;
     static const struct rf_counter_info rows[] = {
         {"a", RF_METRIC_regfast_gossip_bytes_total, "udp,sent"},
         {"b", RF_METRIC_regfast_io_errors_total, "dns"},
@@ -436,9 +421,8 @@ static void a_family_has_series_from_several_tables(void **state)
     assert_has(heard, "\nprocess_cpu_seconds_total 1.005\n");
 }
 
-static void metrics_have_a_histogram_and_at_most_1000_groups(void **state)
+static void metrics_have_a_histogram_and_at_most_1000_groups(void **)
 {
-    (void)state;
     for (int i = 0; i < 1100; i++) {
         char name[16];
         snprintf(name, sizeof(name), "x%04d", i);
@@ -457,9 +441,8 @@ static void metrics_have_a_histogram_and_at_most_1000_groups(void **state)
     assert_has(get("/v1/status"), "\"latency_ns\":[[2303,3],[4607,1]]");
 }
 
-static void shares_are_what_keys_find(void **state)
+static void shares_are_what_keys_find(void **)
 {
-    (void)state;
     sample_put(table, "web", "web-1", "h:1", 10, RF_MEMBER_FAILED);
     join("web", "web-0");
     const struct rf_group *web = rf_catalog_group(context.catalog, "web", 3);
@@ -476,9 +459,8 @@ static void shares_are_what_keys_find(void **state)
     assert_float_equal(rf_group_share_max(web), (found[2] > found[3] ? found[2] : found[3]), 0.002);
 }
 
-static void lookups_go_on_while_buffers_are_too_short_for_lists(void **state)
+static void lookups_go_on_while_buffers_are_too_short_for_lists(void **)
 {
-    (void)state;
     struct rf_buffer *taken = rf_buffer_get(&pool, 7 << 20);
     assert_has(get("/v1/groups/big"), "raise -max-buffer-memory");
     assert_has(get_with("/v1/groups/web", EVENTS), " 503 ");
@@ -487,9 +469,8 @@ static void lookups_go_on_while_buffers_are_too_short_for_lists(void **state)
     assert_has(get("/v1/groups/big"), "big-399");
 }
 
-static void a_busy_worker_answers_lookups_and_defers_the_rest(void **state)
+static void a_busy_worker_answers_lookups_and_defers_the_rest(void **)
 {
-    (void)state;
     static const char *const targets[] = {"/v1/groups/web", "/v1/owners/big/k?n=400", "/metrics"};
     for (size_t i = 0; i < sizeof(targets) / sizeof(targets[0]); i++) {
         context.is_busy = true;

@@ -11,9 +11,8 @@
 
 constexpr int COUNT = 100;
 
-static void the_earliest_alarm_comes_first_whatever_is_set_moved_or_cleared(void **state)
+static void the_earliest_alarm_comes_first_whatever_is_set_moved_or_cleared(void **)
 {
-    (void)state;
     struct rf_alarms alarms = {};
     struct rf_alarm all[COUNT] = {};
     uint64_t deadlines_ns[COUNT] = {};

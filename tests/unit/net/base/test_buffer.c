@@ -10,9 +10,8 @@
 #include "core/base/random.h"
 #include "net/base/buffer.h"
 
-static void buffer_is_at_least_as_large_as_asked_for(void **state)
+static void buffer_is_at_least_as_large_as_asked_for(void **)
 {
-    (void)state;
     struct rf_buffer_pool pool = {.size_max = 16U << 20};
     const size_t sizes[] = {1, 100, 4000, 4096, 5000, 65536, 65600, 100000, 1 << 20};
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
@@ -27,9 +26,8 @@ static void buffer_is_at_least_as_large_as_asked_for(void **state)
     rf_buffer_pool_fini(&pool);
 }
 
-static void buffer_that_was_given_back_is_used_again(void **state)
+static void buffer_that_was_given_back_is_used_again(void **)
 {
-    (void)state;
     struct rf_buffer_pool pool = {.size_max = 1U << 20};
     struct rf_buffer *first = rf_buffer_get(&pool, 10);
     assert_non_null(first);
@@ -41,9 +39,8 @@ static void buffer_that_was_given_back_is_used_again(void **state)
     rf_buffer_pool_fini(&pool);
 }
 
-static void buffer_pool_gives_no_more_than_its_limit(void **state)
+static void buffer_pool_gives_no_more_than_its_limit(void **)
 {
-    (void)state;
     constexpr int LIMIT = 10 * RF_BUFFER_LARGE_SIZE;
     struct rf_buffer_pool pool = {.size_max = LIMIT};
     struct rf_buffer *buffers[11];
@@ -63,9 +60,8 @@ static void buffer_pool_gives_no_more_than_its_limit(void **state)
     rf_buffer_pool_fini(&pool);
 }
 
-static void buffer_keeps_what_is_appended_in_order(void **state)
+static void buffer_keeps_what_is_appended_in_order(void **)
 {
-    (void)state;
     constexpr int SIZE = 200000;
     static uint8_t data[SIZE];
     for (size_t i = 0; i < SIZE; i++) {
@@ -95,9 +91,8 @@ static void buffer_keeps_what_is_appended_in_order(void **state)
     rf_buffer_pool_fini(&pool);
 }
 
-static void buffer_append_over_the_limit_changes_nothing(void **state)
+static void buffer_append_over_the_limit_changes_nothing(void **)
 {
-    (void)state;
     static const uint8_t data[100000] = {1, 2, 3};
     struct rf_buffer_pool pool = {.size_max = 2 * RF_BUFFER_SMALL_SIZE};
     struct rf_buffer *buffer = nullptr;

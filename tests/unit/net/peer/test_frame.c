@@ -50,9 +50,8 @@ static int send_secret(struct rf_keyring *keyring)
     return rf_peer_frame_write(&sender, keyring, rf_slice_text("secret"), frame);
 }
 
-static void an_encrypted_frame_is_valid_once_at_its_position(void **state)
+static void an_encrypted_frame_is_valid_once_at_its_position(void **)
 {
-    (void)state;
     struct rf_keyring *keyring = keyring_of("0123456789abcdef");
     connect_ends("blue");
     const int size = send_secret(keyring);
@@ -71,9 +70,8 @@ static void an_encrypted_frame_is_valid_once_at_its_position(void **state)
     rf_keyring_free(keyring);
 }
 
-static void different_keys_are_named_as_the_cause(void **state)
+static void different_keys_are_named_as_the_cause(void **)
 {
-    (void)state;
     struct rf_keyring *one = keyring_of("0123456789abcdef");
     struct rf_keyring *other = keyring_of("fedcba9876543210");
     const struct {
@@ -95,9 +93,8 @@ static void different_keys_are_named_as_the_cause(void **state)
     rf_keyring_free(other);
 }
 
-static void the_first_frame_is_small_and_a_newer_version_is_accepted(void **state)
+static void the_first_frame_is_small_and_a_newer_version_is_accepted(void **)
 {
-    (void)state;
     connect_ends("blue");
     assert_int_equal(receive(&receiver, nullptr, (const uint8_t[]){0, 16, 0, 0, 0}, 5), RF_ELIMIT);
     sender.ours[3] = RF_PEER_VERSION + 1;
@@ -108,9 +105,8 @@ static void the_first_frame_is_small_and_a_newer_version_is_accepted(void **stat
 }
 
 /* These bytes were computed from the description in frame.h. */
-static void a_stream_with_known_bytes_is_read(void **state)
+static void a_stream_with_known_bytes_is_read(void **)
 {
-    (void)state;
     static const uint8_t preface[] = "\xb7RP\x02ssssssssssssssss";
     static const uint8_t sealed[] =
         "\x23\0\0\0\x01\x01nnnnnnnnnnnn"

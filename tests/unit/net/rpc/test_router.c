@@ -49,9 +49,8 @@ static void end(void)
     pool = (struct rf_buffer_pool){};
 }
 
-static void patterns_match_segments_and_the_rest_of_a_path(void **state)
+static void patterns_match_segments_and_the_rest_of_a_path(void **)
 {
-    (void)state;
     static const struct {
         const char *target;
         int index; /* -1: no route */
@@ -76,9 +75,8 @@ static void patterns_match_segments_and_the_rest_of_a_path(void **state)
     }
 }
 
-static void any_query_parameter_can_be_read_in_any_order(void **state)
+static void any_query_parameter_can_be_read_in_any_order(void **)
 {
-    (void)state;
     begin();
     route("/a?one=%31+1&t%77o=2&one=again&flag&bad=%zz&bad=good&semi=a;b");
     const struct rf_slice one = rf_request_query(&request, "one");
@@ -92,9 +90,8 @@ static void any_query_parameter_can_be_read_in_any_order(void **state)
     end();
 }
 
-static void any_header_reaches_the_handler(void **state)
+static void any_header_reaches_the_handler(void **)
 {
-    (void)state;
     begin();
     add_header("host", "before the target");
     rf_rpc_set_target(&call, rf_slice_text("/a"));
@@ -113,9 +110,8 @@ static void any_header_reaches_the_handler(void **state)
     end();
 }
 
-static void a_header_that_cannot_be_stored_is_never_dropped_silently(void **state)
+static void a_header_that_cannot_be_stored_is_never_dropped_silently(void **)
 {
-    (void)state;
     begin();
     for (int i = 0; i < RF_RPC_HEAD_SIZE_MAX / 4; i++) { /* "a:" and CRLF */
         add_header("a", "");
@@ -133,9 +129,8 @@ static void count_fini(void *state)
     ++**(int **)state;
 }
 
-static void handler_state_lasts_until_the_call_ends(void **state)
+static void handler_state_lasts_until_the_call_ends(void **)
 {
-    (void)state;
     int finis_count = 0;
     begin();
     int **own = rf_rpc_state(&call, sizeof(*own), count_fini);

@@ -20,26 +20,23 @@ static void wait_often(uint64_t gap_ns, int times)
     }
 }
 
-static void spin_never_polls_at_zero(void **state)
+static void spin_never_polls_at_zero(void **)
 {
-    (void)state;
     rf_spin_init(&spin, 0);
     wait_often(1, 1000);
     assert_int_equal(rf_spin_ns(&spin), 0);
 }
 
-static void spin_always_polls_as_long_as_told(void **state)
+static void spin_always_polls_as_long_as_told(void **)
 {
-    (void)state;
     rf_spin_init(&spin, 50);
     assert_int_equal(rf_spin_ns(&spin), 50000);
     wait_often(UINT64_MAX, 1000);
     assert_int_equal(rf_spin_ns(&spin), 50000);
 }
 
-static void spin_adaptive_begins_idle_and_polls_once_requests_come_closely(void **state)
+static void spin_adaptive_begins_idle_and_polls_once_requests_come_closely(void **)
 {
-    (void)state;
     rf_spin_init(&spin, RF_BUSY_POLL_ADAPTIVE);
     assert_int_equal(rf_spin_ns(&spin), 0);
     wait_often(50 * 1000, 5);
@@ -48,9 +45,8 @@ static void spin_adaptive_begins_idle_and_polls_once_requests_come_closely(void 
     assert_int_equal(rf_spin_ns(&spin), RF_SPIN_ADAPTIVE_NS);
 }
 
-static void spin_adaptive_ends_with_one_long_wait_however_busy_it_was(void **state)
+static void spin_adaptive_ends_with_one_long_wait_however_busy_it_was(void **)
 {
-    (void)state;
     const uint64_t long_waits[] = {RF_SPIN_GAP_NS_MAX, UINT64_MAX};
     for (size_t i = 0; i < 2; i++) {
         rf_spin_init(&spin, RF_BUSY_POLL_ADAPTIVE);
@@ -61,17 +57,15 @@ static void spin_adaptive_ends_with_one_long_wait_however_busy_it_was(void **sta
     }
 }
 
-static void spin_adaptive_does_not_poll_for_requests_that_come_seldom(void **state)
+static void spin_adaptive_does_not_poll_for_requests_that_come_seldom(void **)
 {
-    (void)state;
     rf_spin_init(&spin, RF_BUSY_POLL_ADAPTIVE);
     wait_often(RF_SPIN_ADAPTIVE_NS + RF_SPIN_WEIGHT, 100000);
     assert_int_equal(rf_spin_ns(&spin), 0);
 }
 
-static void busy_poll_is_parsed_or_refused_by_name(void **state)
+static void busy_poll_is_parsed_or_refused_by_name(void **)
 {
-    (void)state;
     uint32_t us = 7;
     struct rf_error err;
     assert_int_equal(rf_busy_poll_parse("adaptive", &us, &err), 0);

@@ -50,9 +50,8 @@ static bool is_for_group(enum rf_access access)
     return access == RF_ACCESS_READ || access == RF_ACCESS_REGISTER || access == RF_ACCESS_OPERATE;
 }
 
-static void each_http_route_declares_its_access_and_its_group(void **state)
+static void each_http_route_declares_its_access_and_its_group(void **)
 {
-    (void)state;
     for (const struct rf_route *route = rf_routes; route < rf_routes + rf_routes_count; route++) {
         const bool has_group =
             strstr(route->pattern, "{group}") != nullptr ||
@@ -69,9 +68,8 @@ static void each_http_route_declares_its_access_and_its_group(void **state)
     }
 }
 
-static void each_grpc_method_declares_its_access_and_has_its_group(void **state)
+static void each_grpc_method_declares_its_access_and_has_its_group(void **)
 {
-    (void)state;
     for (size_t i = 0; i < rf_grpc_routes_count; i++) {
         const struct rf_grpc_route *route = &rf_grpc_routes[i];
         const bool has_group =
@@ -83,9 +81,8 @@ static void each_grpc_method_declares_its_access_and_has_its_group(void **state)
     }
 }
 
-static void each_binary_operation_declares_its_access(void **state)
+static void each_binary_operation_declares_its_access(void **)
 {
-    (void)state;
     for (enum rf_wire_op op = RF_WIRE_MATCH; (int)op < RF_BINARY_OPERATIONS_COUNT; op++) {
         const bool is_open = op == RF_WIRE_PING || op == RF_WIRE_AUTH || op == RF_WIRE_GOSSIP;
         const enum rf_access access = rf_binary_access(op);
@@ -93,17 +90,15 @@ static void each_binary_operation_declares_its_access(void **state)
     }
 }
 
-static void an_undeclared_access_is_refused_even_without_tokens(void **state)
+static void an_undeclared_access_is_refused_even_without_tokens(void **)
 {
-    (void)state;
     const struct rf_service_context context = {.principal.is_admin = true};
     assert_int_equal(rf_authorize(&context, nullptr, 0, rf_slice_text("web"), nullptr), -EACCES);
 }
 
 /* All pairs of patterns over short names, against a filter of every group. */
-static void a_filtered_list_skips_no_readable_group(void **state)
+static void a_filtered_list_skips_no_readable_group(void **)
 {
-    (void)state;
     static const char *const names[] = {"a", "aa", "ab", "aba", "b", "ba", "bb", "c", "ca", "s"};
     constexpr int COUNT = sizeof(names) / sizeof(names[0]);
     struct rf_member_table *table = sample_member_table();

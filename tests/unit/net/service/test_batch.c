@@ -46,18 +46,16 @@ static void look_up(uint32_t changes_count)
     rf_member_table_free(table);
 }
 
-static void a_batch_yields_and_ends_with_the_owners_of_one_version(void **state)
+static void a_batch_yields_and_ends_with_the_owners_of_one_version(void **)
 {
-    (void)state;
     look_up(1);
     look_up(2);
     look_up(1000);
 }
 
 /* Before every turn a member changes its weight, and some keys move. */
-static void turns_stay_short_in_a_large_group_that_keeps_changing(void **state)
+static void turns_stay_short_in_a_large_group_that_keeps_changing(void **)
 {
-    (void)state;
     constexpr int MEMBERS = 3000;
     struct rf_member_table *table = sample_member_table();
     uint64_t hashes[RF_WIRE_KEYS_MAX];
@@ -67,7 +65,7 @@ static void turns_stay_short_in_a_large_group_that_keeps_changing(void **state)
     struct rf_batch batch = {};
     for (uint32_t step = 0, done_count = 0; done_count < 3; step++) {
         char id[16];
-        (void)snprintf(id, sizeof(id), "m%u", step < MEMBERS ? step : step % 20 * 149);
+        snprintf(id, sizeof(id), "m%u", step < MEMBERS ? step : step % 20 * 149);
         sample_put(table, "large", id, "h:1", step < MEMBERS ? 20000 : 1 + step % 3 * 32000,
                    RF_MEMBER_ALIVE);
         if (step < MEMBERS) {

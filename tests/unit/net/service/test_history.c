@@ -23,9 +23,8 @@ static bool add(const struct rf_catalog *before, const struct rf_catalog *after,
     return has_changes;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     history = rf_history_new();
     now_ms = 1000000;
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
@@ -33,9 +32,8 @@ static int set_up(void **state)
     return add(catalog, catalog, now_ms);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rf_catalog_free(catalog);
     rf_member_table_free(table);
     rf_history_free(history);
@@ -66,10 +64,10 @@ static void see(void *context, const struct rf_change *change)
     struct seen *seen = context;
     const size_t used = strlen(seen->text);
     if (change->at_ms == now_ms) {
-        (void)snprintf(seen->text + used, sizeof(seen->text) - used, "%s/%s %s %s %u > %s %u;",
-                       change->group, change->id != nullptr ? change->id : "*", change->reason,
-                       state_of(change->before), change->before.weight, state_of(change->after),
-                       change->after.weight);
+        snprintf(seen->text + used, sizeof(seen->text) - used, "%s/%s %s %s %u > %s %u;",
+                 change->group, change->id != nullptr ? change->id : "*", change->reason,
+                 state_of(change->before), change->before.weight, state_of(change->after),
+                 change->after.weight);
     }
     seen->count++;
     seen->oldest_weight = change->after.weight;
@@ -100,9 +98,8 @@ static const char *commit(void)
     return look("", "")->text;
 }
 
-static void each_kind_of_change_is_found(void **state)
+static void each_kind_of_change_is_found(void **)
 {
-    (void)state;
     put("web", "a", "h:1", 1);
     put("web", "c", "h:1", 1);
     assert_string_equal(commit(), "web/c registered - 0 > alive 1;web/a registered - 0 > alive 1;");
@@ -130,9 +127,8 @@ static void each_kind_of_change_is_found(void **state)
     assert_int_equal(look("other", "")->count, 0);
 }
 
-static void groups_come_and_go_around_one_that_stays(void **state)
+static void groups_come_and_go_around_one_that_stays(void **)
 {
-    (void)state;
     put("m", "stays", "h:1", 1);
     put("a", "x", "h:1", 1);
     commit();
@@ -144,9 +140,8 @@ static void groups_come_and_go_around_one_that_stays(void **state)
     assert_string_equal(commit(), "z/x removed alive 1 > - 0;a/x registered - 0 > alive 1;");
 }
 
-static void a_busy_group_drops_only_its_own_oldest_changes(void **state)
+static void a_busy_group_drops_only_its_own_oldest_changes(void **)
 {
-    (void)state;
     const uint64_t start_ms = now_ms;
     put("quiet", "x", "h:1", 1);
     for (uint32_t weight = 1; weight <= RF_HISTORY_CHANGES_MAX + 250; weight++) {
@@ -162,20 +157,18 @@ static void a_busy_group_drops_only_its_own_oldest_changes(void **state)
     assert_int_equal(seen->span.since_ms, start_ms);
 }
 
-static void count_change(void *count, const struct rf_change *change)
+static void count_change(void *count, const struct rf_change *)
 {
-    (void)change;
     ++*(size_t *)count;
 }
 
-static void all_groups_together_have_a_limit_too(void **state)
+static void all_groups_together_have_a_limit_too(void **)
 {
-    (void)state;
     constexpr int COUNT = 150000;
     constexpr int ENTRY_SIZE_MIN = 100;
     for (uint64_t i = 1; i <= COUNT; i++) {
         char group[16];
-        (void)snprintf(group, sizeof(group), "%u", (unsigned)i);
+        snprintf(group, sizeof(group), "%u", (unsigned)i);
         const struct rf_change change = {.at_ms = now_ms + i, .group = group, .reason = "removed"};
         assert_true(rf_history_restore(history, &change));
     }
@@ -191,9 +184,8 @@ static void all_groups_together_have_a_limit_too(void **state)
     assert_int_equal(count, 0);
 }
 
-static void a_flood_in_other_groups_erases_no_history(void **state)
+static void a_flood_in_other_groups_erases_no_history(void **)
 {
-    (void)state;
     const uint64_t start_ms = now_ms;
     for (uint32_t round = 1; round <= 60; round++) {
         if (round <= 20) {
@@ -201,9 +193,9 @@ static void a_flood_in_other_groups_erases_no_history(void **state)
         }
         for (uint32_t i = 0; round > 20 && i < 500; i++) {
             char name[RF_NAME_SIZE_MAX + 1];
-            (void)snprintf(name, sizeof(name), "%0250u", i);
+            snprintf(name, sizeof(name), "%0250u", i);
             put(name, name, "10.0.0.1:80", 1 + round % 2);
-            (void)snprintf(name, sizeof(name), "gone-%u-%0200u", round, i);
+            snprintf(name, sizeof(name), "gone-%u-%0200u", round, i);
             assert_true(rf_history_restore(
                 history, &(struct rf_change){.at_ms = now_ms, .group = name, .reason = "removed"}));
         }
@@ -218,9 +210,8 @@ static void a_flood_in_other_groups_erases_no_history(void **state)
     assert_int_equal(look("web", "")->span.since_ms, start_ms + 1);
 }
 
-static void a_large_file_is_limited_while_it_is_restored(void **state)
+static void a_large_file_is_limited_while_it_is_restored(void **)
 {
-    (void)state;
     rf_history_free(history);
     history = rf_history_new();
     const struct rf_change quiet = {
@@ -229,7 +220,7 @@ static void a_large_file_is_limited_while_it_is_restored(void **state)
     char name[RF_NAME_SIZE_MAX + 1];
     const size_t count_max = RF_HISTORY_SIZE_MAX / sizeof(name);
     for (size_t i = 0; i < 3 * count_max; i++) {
-        (void)snprintf(name, sizeof(name), "%0255zu", i);
+        snprintf(name, sizeof(name), "%0255zu", i);
         const struct rf_change gone = {
             .at_ms = 2 + i, .group = name, .id = name, .reason = "removed"};
         assert_true(rf_history_restore(history, &gone));
@@ -243,9 +234,8 @@ static void a_large_file_is_limited_while_it_is_restored(void **state)
     assert_int_equal(look("quiet", "")->count, 1);
 }
 
-static void a_pause_and_a_stale_time_are_gaps(void **state)
+static void a_pause_and_a_stale_time_are_gaps(void **)
 {
-    (void)state;
     const uint64_t start_ms = now_ms;
     (void)add(catalog, catalog, now_ms += RF_HISTORY_GAP_MS_MIN - 1);
     assert_int_equal(look("", "")->span.gaps_count, 0);
@@ -275,9 +265,8 @@ static void copy_change(void *copy, const struct rf_change *change)
     assert_true(rf_history_restore(copy, change));
 }
 
-static void a_restart_notes_the_groups_that_differ(void **state)
+static void a_restart_notes_the_groups_that_differ(void **)
 {
-    (void)state;
     put("same", "a", "h:1", 1);
     put("changed", "a", "h:1", 1);
     advance();
@@ -295,9 +284,8 @@ static void a_restart_notes_the_groups_that_differ(void **state)
     assert_int_equal(look("same", "")->count, 1);
 }
 
-static void a_new_history_does_not_record_what_its_registry_is_loading(void **state)
+static void a_new_history_does_not_record_what_its_registry_is_loading(void **)
 {
-    (void)state;
     rf_history_free(history);
     history = rf_history_new();
     assert_true(rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_STALE)));

@@ -25,9 +25,8 @@ static void fill(struct rf_counter *values, size_t count)
     }
 }
 
-static void info_of_as_many_workers_as_there_may_be_fits_its_room(void **state)
+static void info_of_as_many_workers_as_there_may_be_fits_its_room(void **)
 {
-    (void)state;
     static const struct rf_server_counters *counters_of_workers[RF_WORKERS_MAX];
     static const struct rf_histogram *latencies_of_workers[RF_WORKERS_MAX];
     char text[RF_INFO_TEXT_SIZE_MAX + 2];

@@ -24,9 +24,8 @@ static const char *find(const struct rf_catalog *catalog, const char *name, enum
 }
 
 /* The table in lookup.h. The group "gone" has only a failed member. */
-static void results_follow_the_cluster_state(void **state)
+static void results_follow_the_cluster_state(void **)
 {
-    (void)state;
     static const char *const rows[][3] = {
         [RF_CLUSTER_CURRENT] = {"ok", "not_found", "ok"},
         [RF_CLUSTER_ALONE] = {"alone", "not_found", "alone"},
@@ -56,9 +55,8 @@ static void results_follow_the_cluster_state(void **state)
     rf_member_table_free(table);
 }
 
-static void each_group_waits_for_the_longest_ttl_of_its_running_members(void **state)
+static void each_group_waits_for_the_longest_ttl_of_its_running_members(void **)
 {
-    (void)state;
     static const struct rf_member members[] = {
         {.id = "a", .group = "short", .addr = "h:1", .weight = 1, .ttl_s = 5},
         {.id = "b",
@@ -93,17 +91,15 @@ static void each_group_waits_for_the_longest_ttl_of_its_running_members(void **s
     rf_member_table_free(table);
 }
 
-static void a_registry_that_does_not_list_itself_yet_denies_no_group(void **state)
+static void a_registry_that_does_not_list_itself_yet_denies_no_group(void **)
 {
-    (void)state;
     assert_string_equal(describe(rf_service_resolve(&(struct rf_catalog){}, rf_slice_text("web"),
                                                     nullptr, RF_NEED_MEMBERS)),
                         "unavailable");
 }
 
-static void the_list_is_stale_only_if_it_may_lack_a_group(void **state)
+static void the_list_is_stale_only_if_it_may_lack_a_group(void **)
 {
-    (void)state;
     atomic_bool is_stalled = false;
     struct rf_catalog catalog = {.freshness = rf_freshness_of(RF_CLUSTER_CURRENT),
                                  .is_stalled = &is_stalled,

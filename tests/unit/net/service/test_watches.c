@@ -46,9 +46,8 @@ static void watch(struct rf_peer *peer, unsigned number)
     assert_int_equal(rf_binary_watch_start(peer, &context, &request, &header, nullptr), 0);
 }
 
-static void table_of_watched_groups_is_as_large_as_they_are_many(void **state)
+static void table_of_watched_groups_is_as_large_as_they_are_many(void **)
 {
-    (void)state;
     rf_watches_init(&watches, &counters);
     for (unsigned i = 0; i < PEERS * RF_WATCHES_CONNECTION_MAX; i++) {
         watch(&peers[i / RF_WATCHES_CONNECTION_MAX], i);
@@ -86,9 +85,8 @@ static unsigned longest_bucket(const struct rf_hash_table *buckets)
 }
 
 /* Any client may watch any name, and knows how keys are hashed. */
-static void names_cannot_be_picked_for_one_bucket(void **state)
+static void names_cannot_be_picked_for_one_bucket(void **)
 {
-    (void)state;
     rf_watches_init(&watches, &counters);
     for (unsigned i = 0; watches.groups.count < RF_WATCHES_CONNECTION_MAX; i++) {
         char name[32];
@@ -118,8 +116,8 @@ static void change_group(unsigned number, bool is_there, const char *addr)
 {
     char id[32];
     char name[32];
-    (void)snprintf(id, sizeof(id), "member-%u", number);
-    (void)snprintf(name, sizeof(name), "group-%u", number);
+    snprintf(id, sizeof(id), "member-%u", number);
+    snprintf(name, sizeof(name), "group-%u", number);
     const struct rf_member member = {.id = id,
                                      .group = name,
                                      .addr = addr,
@@ -179,9 +177,8 @@ static void pass_ms(unsigned ms)
 }
 
 /* All groups are watched, none of them is there, and who watches knows that. */
-static int start(void **state)
+static int start(void **)
 {
-    (void)state;
     struct rf_catalog *first = nullptr;
     memset(peers, 0, sizeof(peers));
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
@@ -206,9 +203,8 @@ static int start(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     for (unsigned i = 0; i < PEERS; i++) {
         rf_watches_end(&watches, &peers[i].client_state);
     }
@@ -224,16 +220,15 @@ static void overflow_journal(void)
 {
     static unsigned count;
     char addr[16];
-    (void)snprintf(addr, sizeof(addr), "x%u", count++);
+    snprintf(addr, sizeof(addr), "x%u", count++);
     publish();
     for (unsigned i = 1; i <= RF_JOURNAL_ENTRIES; i++) {
         change_group(GROUPS + i, true, addr);
     }
 }
 
-static void change_among_many_watched_groups_takes_one_round(void **state)
+static void change_among_many_watched_groups_takes_one_round(void **)
 {
-    (void)state;
     for (unsigned i = 1; i <= 3 * RF_JOURNAL_ENTRIES; i++) {
         change_group(GROUPS - 1, i % 2 == 1, "a");
         publish();
@@ -243,9 +238,8 @@ static void change_among_many_watched_groups_takes_one_round(void **state)
 }
 
 /* 1000 changes a second, for one watcher of group 7 and 10 000 of group 3. */
-static void expensive_group_is_paced_and_does_not_delay_a_cheap_one(void **state)
+static void expensive_group_is_paced_and_does_not_delay_a_cheap_one(void **)
 {
-    (void)state;
     constexpr int WATCHERS = 10000;
     constexpr int CHANGES = 3000;
     static struct rf_peer many[WATCHERS];
@@ -258,7 +252,7 @@ static void expensive_group_is_paced_and_does_not_delay_a_cheap_one(void **state
     for (unsigned i = 1; i <= CHANGES; i++) {
         const uint64_t next_ns = now_ns + RF_MS;
         char addr[16];
-        (void)snprintf(addr, sizeof(addr), "a%u", i);
+        snprintf(addr, sizeof(addr), "a%u", i);
         change_group(3, true, addr);
         change_group(7, true, addr);
         publish();
@@ -279,9 +273,8 @@ static void expensive_group_is_paced_and_does_not_delay_a_cheap_one(void **state
     }
 }
 
-static void many_cheap_groups_share_one_pause(void **state)
+static void many_cheap_groups_share_one_pause(void **)
 {
-    (void)state;
     page_cost_ns = 10000;
     pages_count = 0;
     const uint64_t end_ns = now_ns + RF_S;
@@ -296,9 +289,8 @@ static void many_cheap_groups_share_one_pause(void **state)
     assert_uint_in_range(pages_count * page_cost_ns, 190 * RF_MS, 210 * RF_MS);
 }
 
-static void look_over_many_groups_takes_as_many_rounds(void **state)
+static void look_over_many_groups_takes_as_many_rounds(void **)
 {
-    (void)state;
     assert_false(run_round());
     change_group(7, true, "a");
     overflow_journal();
@@ -310,9 +302,8 @@ static void look_over_many_groups_takes_as_many_rounds(void **state)
     }
 }
 
-static void group_with_many_watchers_takes_several_rounds_to_look_at(void **state)
+static void group_with_many_watchers_takes_several_rounds_to_look_at(void **)
 {
-    (void)state;
     static struct rf_peer many[4 * RF_WATCH_SCAN_ROUND_MAX];
     for (unsigned i = 0; i < 4 * RF_WATCH_SCAN_ROUND_MAX; i++) {
         watch(&many[i], 3);
@@ -333,9 +324,8 @@ static void group_with_many_watchers_takes_several_rounds_to_look_at(void **stat
     assert_int_equal(told[3], 1);
 }
 
-static void what_is_published_during_a_look_is_told_once(void **state)
+static void what_is_published_during_a_look_is_told_once(void **)
 {
-    (void)state;
     const unsigned numbers[] = {0, 1, 2000, 9000, GROUPS - 1};
     const size_t count = sizeof(numbers) / sizeof(numbers[0]);
     for (unsigned rounds = 0; rounds < GROUPS / RF_WATCH_SCAN_ROUND_MAX + 2; rounds++) {
@@ -364,9 +354,8 @@ static void what_is_published_during_a_look_is_told_once(void **state)
     }
 }
 
-static void group_that_ends_during_a_look_is_told_to_have_ended(void **state)
+static void group_that_ends_during_a_look_is_told_to_have_ended(void **)
 {
-    (void)state;
     const unsigned numbers[] = {0, 1, 2000, 9000, GROUPS - 1};
     const size_t count = sizeof(numbers) / sizeof(numbers[0]);
     for (unsigned rounds = 0; rounds < GROUPS / RF_WATCH_SCAN_ROUND_MAX + 2; rounds++) {
@@ -398,9 +387,8 @@ static void group_that_ends_during_a_look_is_told_to_have_ended(void **state)
     }
 }
 
-static void watches_may_begin_and_end_during_a_look(void **state)
+static void watches_may_begin_and_end_during_a_look(void **)
 {
-    (void)state;
     change_group(9000, true, "a");
     overflow_journal();
     publish();

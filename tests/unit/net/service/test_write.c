@@ -26,16 +26,14 @@ static struct rf_service_context context;
 static int wake_fd;
 static int wakes_count;
 
-static void count_wake(void *unused, struct rf_client_state *woken)
+static void count_wake(void *, struct rf_client_state *woken)
 {
-    (void)unused;
     assert_ptr_equal(woken, &client_state);
     wakes_count++;
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     wake_fd = eventfd(0, EFD_NONBLOCK);
     writes = (struct rf_writes){.inbox = rf_write_inbox_new(wake_fd)};
     client_state = (struct rf_client_state){};
@@ -45,9 +43,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     if (writes.inbox != nullptr) {
         rf_write_inbox_close(writes.inbox);
     }
@@ -86,9 +83,8 @@ static struct rf_pending_write *take(void)
     return pending;
 }
 
-static void a_write_may_complete_after_its_worker_has_ended(void **state)
+static void a_write_may_complete_after_its_worker_has_ended(void **)
 {
-    (void)state;
     struct rf_pending_write *pending = submit_held(1);
     rf_service_end_write(&writes, pending);
     rf_write_inbox_close(writes.inbox);
@@ -100,9 +96,8 @@ static void a_write_may_complete_after_its_worker_has_ended(void **state)
     assert_int_equal(eventfd_read(wake_fd, &count), -1);
 }
 
-static void a_close_during_the_put_follows_it_with_its_instance(void **state)
+static void a_close_during_the_put_follows_it_with_its_instance(void **)
 {
-    (void)state;
     struct rf_pending_write *pending = submit_held(1);
     assert_ptr_equal(take(), pending);
     sample_execute(pending);
@@ -126,9 +121,8 @@ static void answer(struct rf_pending_write *pending, enum rf_code code)
     rf_service_end_write(&writes, pending);
 }
 
-static void a_stopping_registry_does_not_report_a_close(void **state)
+static void a_stopping_registry_does_not_report_a_close(void **)
 {
-    (void)state;
     struct rf_pending_write *pending = submit_held(1);
     sample_run_writes(&context, count_wake, nullptr);
     answer(pending, RF_CODE_OK);
@@ -137,9 +131,8 @@ static void a_stopping_registry_does_not_report_a_close(void **state)
     assert_null(take());
 }
 
-static void a_close_carries_the_greatest_number_that_was_executed(void **state)
+static void a_close_carries_the_greatest_number_that_was_executed(void **)
 {
-    (void)state;
     struct rf_pending_write *puts[4];
     for (size_t i = 0; i < 4; i++) {
         puts[i] = submit_held(i + 1);
@@ -157,9 +150,8 @@ static void a_close_carries_the_greatest_number_that_was_executed(void **state)
     rf_pending_write_complete(closed);
 }
 
-static void an_unconfirmed_renewal_ends_the_hold(void **state)
+static void an_unconfirmed_renewal_ends_the_hold(void **)
 {
-    (void)state;
     struct rf_pending_write *first = submit_held(1);
     struct rf_pending_write *second = submit_held(2);
     sample_run_writes(&context, count_wake, nullptr);
@@ -169,9 +161,8 @@ static void an_unconfirmed_renewal_ends_the_hold(void **state)
     assert_null(client_state.held_leases);
 }
 
-static void at_the_memory_limit_held_leases_are_renewed_and_refusals_noted(void **state)
+static void at_the_memory_limit_held_leases_are_renewed_and_refusals_noted(void **)
 {
-    (void)state;
     struct rf_pending_write *first = submit_held(1);
     sample_run_writes(&context, count_wake, nullptr);
     answer(first, RF_CODE_OK);
@@ -196,9 +187,8 @@ static void at_the_memory_limit_held_leases_are_renewed_and_refusals_noted(void 
     rf_writes_end_held(&client_state, false);
 }
 
-static void a_held_lease_shares_only_a_stored_record_that_equals_its_request(void **state)
+static void a_held_lease_shares_only_a_stored_record_that_equals_its_request(void **)
 {
-    (void)state;
     for (uint32_t grace_s = 0; grace_s < 2; grace_s++) {
         struct rf_pending_write *put = submit_held(1 + grace_s);
         sample_run_writes(&context, count_wake, nullptr);
@@ -220,9 +210,8 @@ static void a_held_lease_shares_only_a_stored_record_that_equals_its_request(voi
     rf_writes_end_held(&client_state, false);
 }
 
-static void an_old_write_returns_once_for_a_recheck(void **state)
+static void an_old_write_returns_once_for_a_recheck(void **)
 {
-    (void)state;
     struct rf_pending_write *pending = submit_held(1);
     pending->recheck_ns = 1;
     assert_null(take());

@@ -59,9 +59,8 @@ static void clear_table(void)
     assert_int_equal(rf_member_table_new(reconciler->default_spec, &reconciler->table, nullptr), 0);
 }
 
-static int setup(void **state)
+static int setup(void **)
 {
-    (void)state;
     static struct rf_reconciler storage;
     reconciler = memset(&storage, 0, sizeof(storage));
     gossiping = 0;
@@ -76,9 +75,8 @@ static int setup(void **state)
     return 0;
 }
 
-static int teardown(void **state)
+static int teardown(void **)
 {
-    (void)state;
     for (int i = ETCD; i < SOURCES_COUNT; i++) {
         rf_mirror_free(mirrors[i]);
         mirrors[i] = nullptr;
@@ -224,9 +222,8 @@ static uint64_t count_displaced(enum rf_member_source owner)
     return status.displaced_count;
 }
 
-static void a_group_has_the_members_of_its_best_source_after_any_history(void **state)
+static void a_group_has_the_members_of_its_best_source_after_any_history(void **)
 {
-    (void)state;
     unsigned seed = 1;
     bool claims[SOURCES_COUNT] = {};
     unsigned masks[SOURCES_COUNT] = {};
@@ -342,27 +339,23 @@ static void check_any_history(bool is_duplicate, bool is_exclusive)
     }
 }
 
-static void a_member_without_keys_displaces_no_other_source_after_any_history(void **state)
+static void a_member_without_keys_displaces_no_other_source_after_any_history(void **)
 {
-    (void)state;
     check_any_history(false, false);
 }
 
-static void an_imported_duplicate_is_hidden_after_any_history(void **state)
+static void an_imported_duplicate_is_hidden_after_any_history(void **)
 {
-    (void)state;
     check_any_history(true, false);
 }
 
-static void an_exclusive_member_displaces_the_import_after_any_history(void **state)
+static void an_exclusive_member_displaces_the_import_after_any_history(void **)
 {
-    (void)state;
     check_any_history(false, true);
 }
 
-static void a_shared_group_is_complete_after_a_failed_allocation(void **state)
+static void a_shared_group_is_complete_after_a_failed_allocation(void **)
 {
-    (void)state;
     imported_addr = "10.0.0.2:80";
     gossip_meta = nullptr;
     for (size_t count = 1; count < 40; count++) {
@@ -381,9 +374,8 @@ static void a_shared_group_is_complete_after_a_failed_allocation(void **state)
     }
 }
 
-static void departed_members_keep_nobody_out(void **state)
+static void departed_members_keep_nobody_out(void **)
 {
-    (void)state;
     struct rf_member members[MEMBERS_COUNT];
     const struct rf_source_group departed = {
         .name = "web", .is_claimed = true, .members = members, .count = fill(members, 1)};
@@ -404,9 +396,8 @@ static void departed_members_keep_nobody_out(void **state)
     }
 }
 
-static void a_token_never_comes_with_part_of_its_members(void **state)
+static void a_token_never_comes_with_part_of_its_members(void **)
 {
-    (void)state;
     for (size_t count = 1; count < 40; count++) {
         gossip(RF_SOURCE_UPSERT, 9);
         assert_true(put(ETCD, false, 0, 0) > 0);
@@ -444,9 +435,8 @@ static void put_difference(unsigned before, unsigned after, uint64_t token)
 }
 
 /* The token encodes the members. After a lost event, further ones arrive before the snapshot. */
-static void a_token_never_comes_with_part_of_a_difference(void **state)
+static void a_token_never_comes_with_part_of_a_difference(void **)
 {
-    (void)state;
     constexpr int MASKS_COUNT = 1 << MEMBERS_COUNT;
     unsigned seed = 1;
     unsigned mask = 0;
@@ -474,9 +464,8 @@ static void a_token_never_comes_with_part_of_a_difference(void **state)
     (void)publish();
 }
 
-static void an_event_names_only_what_has_changed(void **state)
+static void an_event_names_only_what_has_changed(void **)
 {
-    (void)state;
     assert_true(put(ETCD, true, 7, 5) > 0);
     (void)publish();
     put_difference(7, 15, 6);
@@ -499,9 +488,8 @@ static void an_event_names_only_what_has_changed(void **state)
     }
 }
 
-static void a_new_token_alone_is_a_new_version(void **state)
+static void a_new_token_alone_is_a_new_version(void **)
 {
-    (void)state;
     assert_true(put(ETCD, true, 3, 5) > 0);
     const uint64_t version = publish()->version;
     assert_true(put(ETCD, true, 3, 5) > 0);
@@ -512,9 +500,8 @@ static void a_new_token_alone_is_a_new_version(void **state)
     assert_true(rf_mirror_shows(mirrors[ETCD], "web", sequence));
 }
 
-static void a_put_does_not_wait_for_a_deferred_group(void **state)
+static void a_put_does_not_wait_for_a_deferred_group(void **)
 {
-    (void)state;
     rf_member_table_cache_rings(reconciler->table,
                                 &(struct rf_ring_cache_config){
                                     .size_max = 1 << 20, .large_points = 1 << 20, .wake_fd = -1});
@@ -542,9 +529,8 @@ static void a_put_does_not_wait_for_a_deferred_group(void **state)
     assert_true(rf_mirror_shows(mirrors[ETCD], "go", sequence));
 }
 
-static void a_failed_commit_publishes_no_put(void **state)
+static void a_failed_commit_publishes_no_put(void **)
 {
-    (void)state;
     (void)publish();
     const uint64_t sequence = put(ETCD, true, 3, 5);
     struct rf_source *source = rf_mirror_source(mirrors[ETCD]);
@@ -557,9 +543,8 @@ static void a_failed_commit_publishes_no_put(void **state)
     assert_true(rf_mirror_shows(mirrors[ETCD], "web", sequence));
 }
 
-static void settings_of_the_registries_change_no_owner_in_etcd(void **state)
+static void settings_of_the_registries_change_no_owner_in_etcd(void **)
 {
-    (void)state;
     struct rf_member members[MEMBERS_COUNT];
     struct rf_source_group group = {
         .name = "web", .is_claimed = true, .members = members, .count = fill(members, 7)};
@@ -586,9 +571,8 @@ static void settings_of_the_registries_change_no_owner_in_etcd(void **state)
     assert_int_equal(rf_group_member(publish(), rf_slice_text("b"))->reason, RF_REASON_DRAINED);
 }
 
-static void a_ring_over_the_budget_is_not_served_in_part(void **state)
+static void a_ring_over_the_budget_is_not_served_in_part(void **)
 {
-    (void)state;
     rf_member_table_free(reconciler->table); /* the budget does not limit v2 */
     assert_int_equal(
         rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32), &reconciler->table, nullptr), 0);
@@ -614,9 +598,8 @@ static void assert_answers(enum rf_cluster_state state, enum rf_code unknown)
                      unknown == RF_CODE_NOT_FOUND ? RF_CLUSTER_CURRENT : RF_CLUSTER_STALE);
 }
 
-static void only_the_groups_of_a_source_that_is_away_are_stale(void **state)
+static void only_the_groups_of_a_source_that_is_away_are_stale(void **)
 {
-    (void)state;
     gossip(RF_SOURCE_UPSERT, 1);
     assert_answers(RF_CLUSTER_CURRENT, RF_CODE_UNAVAILABLE);
     assert_true(put(ETCD, true, 3, 5) > 0);
@@ -637,9 +620,8 @@ static void restart(const char *scope)
     open_mirror(ETCD, scope, dir_fd);
 }
 
-static void saved_groups_are_stale_until_a_list_replaces_them(void **state)
+static void saved_groups_are_stale_until_a_list_replaces_them(void **)
 {
-    (void)state;
     restart("one");
     assert_true(put(ETCD, true, 3, 5) > 0);
     restart("one"); /* no list was complete */
@@ -676,9 +658,8 @@ static void saved_groups_are_stale_until_a_list_replaces_them(void **state)
     assert_int_equal(catalog->freshness.external_states[RF_MEMBER_ETCD], RF_CLUSTER_UNAVAILABLE);
 }
 
-static void a_truncated_file_restores_no_part_of_a_group(void **state)
+static void a_truncated_file_restores_no_part_of_a_group(void **)
 {
-    (void)state;
     restart("");
     assert_true(put(ETCD, true, 15, 5) > 0);
     open_mirror(ETCD, "", -1);
@@ -719,9 +700,8 @@ static void await_save(const char *name)
     }
 }
 
-static void a_crash_leaves_whole_differences_in_the_file(void **state)
+static void a_crash_leaves_whole_differences_in_the_file(void **)
 {
-    (void)state;
     static const unsigned masks[] = {0, 7, 14, 9};
     static const char *const markers[] = {"", "first", "second", "third"};
     restart("");
@@ -746,9 +726,8 @@ static void a_crash_leaves_whole_differences_in_the_file(void **state)
     }
 }
 
-static void a_malformed_object_counts_once(void **state)
+static void a_malformed_object_counts_once(void **)
 {
-    (void)state;
     for (int i = 0; i < 3; i++) {
         rf_mirror_skip(mirrors[ETCD], "", "key\n1", "no JSON");
     }

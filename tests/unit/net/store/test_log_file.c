@@ -34,15 +34,13 @@ struct subject {
     uint64_t written_version;
 };
 
-static void keep_line(void *context, enum rf_log_level level, const char *line)
+static void keep_line(void *context, enum rf_log_level, const char *line)
 {
-    (void)level;
-    (void)snprintf(((struct subject *)context)->line, LINE_SIZE, "%s", line);
+    snprintf(((struct subject *)context)->line, LINE_SIZE, "%s", line);
 }
 
-static bool load(void *context, const void *message)
+static bool load(void *context, const void *)
 {
-    (void)message;
     ((struct subject *)context)->loaded_count++;
     return true;
 }
@@ -78,9 +76,8 @@ static void open_and_close(int dir_fd, struct subject *subject)
     rf_log_file_close(file);
 }
 
-static void a_message_that_is_too_large_is_reported_and_the_others_are_saved(void **state)
+static void a_message_that_is_too_large_is_reported_and_the_others_are_saved(void **)
 {
-    (void)state;
     char path[] = "/dev/shm/regfast-test-XXXXXX"; /* closing does not wait for a slow disk */
     assert_non_null(mkdtemp(path));
     const int dir_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -110,9 +107,8 @@ static bool is_kept(int dir_fd, const uint8_t *bytes, size_t size)
     return unlinkat(dir_fd, "test.log.kept.1", 0) == 0;
 }
 
-static void a_flipped_bit_is_damage_and_a_torn_end_is_not(void **state)
+static void a_flipped_bit_is_damage_and_a_torn_end_is_not(void **)
 {
-    (void)state;
     constexpr int HEADER_SIZE = 5;
     constexpr int SIZE = HEADER_SIZE + 3 * 11;
     char path[] = "/dev/shm/regfast-test-XXXXXX";
@@ -149,9 +145,8 @@ static void note_written(void *context, uint64_t version)
     ((struct subject *)context)->written_version = version;
 }
 
-static void a_small_file_that_has_failed_is_retried_soon(void **state)
+static void a_small_file_that_has_failed_is_retried_soon(void **)
 {
-    (void)state;
     static struct subject subject = {.id_size = 1};
     assert_int_equal(sem_init(&subject.attempted, 0, 0), 0);
     const struct rf_log_file_config config = {
@@ -202,7 +197,7 @@ static void add_changes(void)
     char text[RF_NAME_SIZE_MAX + 1];
     for (size_t i = 0; i < CHANGES_COUNT; i++) {
         large.count++;
-        (void)snprintf(text, sizeof(text), "%0250d", (int)large.count);
+        snprintf(text, sizeof(text), "%0250d", (int)large.count);
         const struct rf_change change = {
             .at_ms = large.count, .group = text, .id = text, .reason = "removed"};
         assert_true(rf_history_restore(large.history, &change));
@@ -245,10 +240,9 @@ static struct stat status_of(const char *name)
 }
 
 /* Leaves a closed file with CHANGES_COUNT changes. */
-static int set_up_large(void **state)
+static int set_up_large(void **)
 {
-    (void)state;
-    (void)snprintf(large.path, sizeof(large.path), "/dev/shm/regfast-test-XXXXXX");
+    snprintf(large.path, sizeof(large.path), "/dev/shm/regfast-test-XXXXXX");
     assert_non_null(mkdtemp(large.path));
     large.dir_fd = open(large.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     large.subject.line[0] = '\0';
@@ -259,17 +253,15 @@ static int set_up_large(void **state)
     return 0;
 }
 
-static int tear_down_large(void **state)
+static int tear_down_large(void **)
 {
-    (void)state;
     assert_int_equal(unlinkat(large.dir_fd, "history.log", 0), 0);
     assert_int_equal(close(large.dir_fd), 0);
     return rmdir(large.path);
 }
 
-static void a_large_file_is_written_in_parts(void **state)
+static void a_large_file_is_written_in_parts(void **)
 {
-    (void)state;
     open_large();
     assert_int_equal(large.count, CHANGES_COUNT);
     close_large();
@@ -283,9 +275,8 @@ static void link_file(void)
     assert_int_equal(linkat(large.dir_fd, "history.log", large.dir_fd, "link", 0), 0);
 }
 
-static void a_full_disk_in_any_part_of_a_replacement_leaves_the_previous_file(void **state)
+static void a_full_disk_in_any_part_of_a_replacement_leaves_the_previous_file(void **)
 {
-    (void)state;
     const size_t file_size = (size_t)status_of("history.log").st_size;
     const size_t sizes[] = {1, PART_SIZE / 2, 3 * PART_SIZE, file_size - PART_SIZE / 8};
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
@@ -329,9 +320,8 @@ void *__wrap_realloc(void *pointer, size_t size)
                                                             : __real_realloc(pointer, size);
 }
 
-static void a_lack_of_memory_is_reported_and_leaves_the_previous_file(void **state)
+static void a_lack_of_memory_is_reported_and_leaves_the_previous_file(void **)
 {
-    (void)state;
     for (int allocator = CALLOC; allocator <= REALLOC; allocator++) {
         failing_allocator = allocator;
         open_large();
@@ -346,9 +336,8 @@ static void a_lack_of_memory_is_reported_and_leaves_the_previous_file(void **sta
 }
 
 /* The disk has room again for the next part, which would follow a gap. */
-static void an_append_ends_at_its_first_failure_and_the_file_is_then_replaced(void **state)
+static void an_append_ends_at_its_first_failure_and_the_file_is_then_replaced(void **)
 {
-    (void)state;
     const ino_t first = status_of("history.log").st_ino;
     open_large();
     AWAIT(status_of("history.log").st_ino != first);
@@ -386,9 +375,8 @@ static void abandon(void)
     close_large();
 }
 
-static void a_stalled_write_blocks_neither_the_history_nor_its_end(void **state)
+static void a_stalled_write_blocks_neither_the_history_nor_its_end(void **)
 {
-    (void)state;
     failing_disk.stall_size = PART_SIZE;
     open_large();
     AWAIT(failing_disk.has_stalled);
@@ -396,9 +384,8 @@ static void a_stalled_write_blocks_neither_the_history_nor_its_end(void **state)
     abandon();
 }
 
-static void the_waits_for_the_parts_of_a_write_add_up(void **state)
+static void the_waits_for_the_parts_of_a_write_add_up(void **)
 {
-    (void)state;
     failing_disk.delay_ms = 800; /* closing waits for a second */
     open_large();
     abandon();

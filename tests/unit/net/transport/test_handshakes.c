@@ -18,9 +18,8 @@ static struct rf_prefix a, b;
 static struct rf_handshake clients[CLIENTS_MAX];
 static size_t clients_count;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     handshakes = (struct rf_handshakes){.slots_count = SLOTS_COUNT};
     a = b = (struct rf_prefix){};
     clients_count = 0;
@@ -44,9 +43,8 @@ static void assert_next(uint64_t now_ms, int next, int dropped)
     assert_ptr_equal(ended, dropped < 0 ? nullptr : &clients[dropped]);
 }
 
-static void prefixes_take_turns(void **state)
+static void prefixes_take_turns(void **)
 {
-    (void)state;
     say_hello(&a, 3, 0);
     say_hello(&b, 1, 0);
     rf_handshakes_enqueue(&handshakes, &clients[0]);
@@ -60,9 +58,8 @@ static void prefixes_take_turns(void **state)
     assert_next(0, 1, -1);
 }
 
-static void a_burst_waits_for_slots_and_takes_only_old_ones(void **state)
+static void a_burst_waits_for_slots_and_takes_only_old_ones(void **)
 {
-    (void)state;
     say_hello(&a, SLOTS_COUNT + 2, 0);
     for (int i = 0; i < SLOTS_COUNT; i++) {
         assert_next(0, i, -1);
@@ -75,9 +72,8 @@ static void a_burst_waits_for_slots_and_takes_only_old_ones(void **state)
     assert_next(RF_HANDSHAKE_GRACE_MS, SLOTS_COUNT + 1, 0);
 }
 
-static void the_prefix_with_most_slots_loses_its_oldest(void **state)
+static void the_prefix_with_most_slots_loses_its_oldest(void **)
 {
-    (void)state;
     say_hello(&b, 1, 0);
     say_hello(&a, SLOTS_COUNT, 0);
     for (int i = 0; i < SLOTS_COUNT; i++) {
@@ -90,9 +86,8 @@ static void the_prefix_with_most_slots_loses_its_oldest(void **state)
     assert_next(30, -1, -1);
 }
 
-static void a_slot_restarts_the_deadline(void **state)
+static void a_slot_restarts_the_deadline(void **)
 {
-    (void)state;
     const uint64_t timeout_ns = RF_HANDSHAKE_TIMEOUT_MS * RF_MS;
     say_hello(&a, 2, 0);
     assert_next(4000, 0, -1);

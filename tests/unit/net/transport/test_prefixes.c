@@ -21,9 +21,8 @@ static struct rf_address address_of(unsigned connection)
                                .port = (uint16_t)connection};
 }
 
-static void the_largest_prefix_is_known_whatever_opens_and_closes(void **state)
+static void the_largest_prefix_is_known_whatever_opens_and_closes(void **)
 {
-    (void)state;
     struct rf_prefixes prefixes = {.seed = 1};
     struct rf_list_link links[CONNECTIONS_COUNT];
     bool is_open[CONNECTIONS_COUNT] = {};
@@ -60,9 +59,8 @@ static void the_largest_prefix_is_known_whatever_opens_and_closes(void **state)
     rf_prefixes_fini(&prefixes);
 }
 
-static void the_oldest_of_equal_prefixes_counts_as_the_largest(void **state)
+static void the_oldest_of_equal_prefixes_counts_as_the_largest(void **)
 {
-    (void)state;
     struct rf_prefixes prefixes = {.seed = 1};
     struct rf_list_link links[PREFIXES_COUNT];
     for (unsigned i = 0; i < PREFIXES_COUNT; i++) {

@@ -48,9 +48,8 @@ static void assert_serves(const struct rf_unix_listener *listener)
     close(client);
 }
 
-static void socket_is_its_owners_and_goes_with_it(void **state)
+static void socket_is_its_owners_and_goes_with_it(void **)
 {
-    (void)state;
     mode_t before = umask(0);
     struct rf_unix_listener first = start();
     umask(before);
@@ -63,9 +62,8 @@ static void socket_is_its_owners_and_goes_with_it(void **state)
     assert_int_equal(mkdir(directory, 0700), 0);
 }
 
-static void socket_that_is_served_is_refused(void **state)
+static void socket_that_is_served_is_refused(void **)
 {
-    (void)state;
     struct rf_unix_listener first = start();
     struct rf_unix_listener second;
     struct rf_error err = {};
@@ -75,9 +73,8 @@ static void socket_that_is_served_is_refused(void **state)
     rf_unix_listener_close(&first);
 }
 
-static void socket_of_another_program_is_left_alone(void **state)
+static void socket_of_another_program_is_left_alone(void **)
 {
-    (void)state;
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     snprintf(address.sun_path, sizeof(address.sun_path), "%s", socket_path);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -90,9 +87,8 @@ static void socket_of_another_program_is_left_alone(void **state)
     assert_int_equal(unlink(socket_path), 0);
 }
 
-static void socket_of_a_killed_process_is_replaced(void **state)
+static void socket_of_a_killed_process_is_replaced(void **)
 {
-    (void)state;
     int ready[2];
     assert_int_equal(pipe(ready), 0);
     pid_t child = fork();
@@ -117,9 +113,8 @@ static void socket_of_a_killed_process_is_replaced(void **state)
     rf_unix_listener_close(&first);
 }
 
-static void socket_never_replaces_what_is_no_socket(void **state)
+static void socket_never_replaces_what_is_no_socket(void **)
 {
-    (void)state;
     FILE *file = fopen(socket_path, "w");
     assert_non_null(file);
     fclose(file);
@@ -130,9 +125,8 @@ static void socket_never_replaces_what_is_no_socket(void **state)
     assert_int_equal(unlink(socket_path), 0);
 }
 
-static void socket_that_was_replaced_is_not_removed(void **state)
+static void socket_that_was_replaced_is_not_removed(void **)
 {
-    (void)state;
     struct rf_unix_listener first = start();
     assert_int_equal(unlink(socket_path), 0);
     FILE *file = fopen(socket_path, "w");
@@ -142,9 +136,8 @@ static void socket_that_was_replaced_is_not_removed(void **state)
     assert_int_equal(unlink(socket_path), 0);
 }
 
-static void socket_names_the_limit_of_a_path(void **state)
+static void socket_names_the_limit_of_a_path(void **)
 {
-    (void)state;
     char path[RF_UNIX_PATH_SIZE_MAX + 2];
     memset(path, 'a', sizeof(path) - 1);
     path[sizeof(path) - 1] = '\0';
@@ -167,9 +160,8 @@ static void *open_one(void *context)
     return nullptr;
 }
 
-static void socket_goes_to_one_of_many_that_start_at_once(void **state)
+static void socket_goes_to_one_of_many_that_start_at_once(void **)
 {
-    (void)state;
     constexpr int ROUNDS = 50;
     constexpr int THREADS = 4;
     for (int round = 0; round < ROUNDS; round++) {
@@ -198,9 +190,8 @@ static void socket_goes_to_one_of_many_that_start_at_once(void **state)
     }
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     if (mkdtemp(directory) == nullptr) {
         return -1;
     }
@@ -208,9 +199,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     (void)unlink(socket_path);
     return rmdir(directory);
 }

@@ -44,7 +44,7 @@ static void put_numbers(struct rf_async_log *lines, unsigned first, unsigned cou
 {
     char text[128];
     for (unsigned i = first; i < first + count; i++) {
-        (void)snprintf(text, sizeof(text), "%u %090d", i, 0);
+        snprintf(text, sizeof(text), "%u %090d", i, 0);
         rf_async_log_put(lines, text);
     }
 }
@@ -57,9 +57,8 @@ static bool is_next(FILE *reader, unsigned number, char line[256])
     return strtoul(line, &end, 10) == number && *end == ' ';
 }
 
-static void a_reader_gets_all_lines_in_order(void **state)
+static void a_reader_gets_all_lines_in_order(void **)
 {
-    (void)state;
     struct pipe_of_lines opened = open_pipe();
     char line[256];
     for (unsigned i = 0; i < 100; i++) {
@@ -72,9 +71,8 @@ static void a_reader_gets_all_lines_in_order(void **state)
     (void)fclose(opened.reader);
 }
 
-static void lines_that_nobody_reads_are_dropped_counted_and_reported(void **state)
+static void lines_that_nobody_reads_are_dropped_counted_and_reported(void **)
 {
-    (void)state;
     struct pipe_of_lines opened = open_pipe();
     const uint64_t before_ns = rf_clock_ns();
     put_numbers(opened.lines, 0, LINES_COUNT);
@@ -101,9 +99,8 @@ static void lines_that_nobody_reads_are_dropped_counted_and_reported(void **stat
     (void)fclose(opened.reader);
 }
 
-static void lines_before_a_crash_come_out(void **state)
+static void lines_before_a_crash_come_out(void **)
 {
-    (void)state;
     if (RF_HAS_ASAN || RF_HAS_TSAN) {
         skip(); /* they catch crashes themselves */
     }

@@ -14,37 +14,33 @@
 static char program[PATH_MAX];
 static char path[PATH_MAX];
 
-static int find_program(void **state)
+static int find_program(void **)
 {
-    (void)state;
     ssize_t size = readlink("/proc/self/exe", program, sizeof(program) - 1);
     return size > 0 ? 0 : -1;
 }
 
 /* This program, which is in a directory of a directory, is found from its own directory. */
-static void a_name_is_looked_for_beside_the_program(void **state)
+static void a_name_is_looked_for_beside_the_program(void **)
 {
-    (void)state;
     rf_install_path(strrchr(program, '/') + 1, path, sizeof(path));
     assert_string_equal(path, program);
 }
 
-static void each_parent_directory_is_one_up(void **state)
+static void each_parent_directory_is_one_up(void **)
 {
-    (void)state;
     char expected[PATH_MAX + 16];
     char above[PATH_MAX];
     memcpy(above, program, sizeof(above));
     *strrchr(above, '/') = '\0';
     *strrchr(above, '/') = '\0';
-    (void)snprintf(expected, sizeof(expected), "%s/other/x", above);
+    snprintf(expected, sizeof(expected), "%s/other/x", above);
     rf_install_path("../other/x", path, sizeof(path));
     assert_string_equal(path, expected);
 }
 
-static void nothing_is_above_the_root(void **state)
+static void nothing_is_above_the_root(void **)
 {
-    (void)state;
     char relative[3 * PATH_MAX / 2 + 2] = "";
     for (size_t i = 0; i < PATH_MAX / 2; i++) {
         memcpy(relative + 3 * i, "../", 4);
@@ -54,9 +50,8 @@ static void nothing_is_above_the_root(void **state)
     assert_string_equal(path, "/x");
 }
 
-static void a_path_that_does_not_fit_is_cut(void **state)
+static void a_path_that_does_not_fit_is_cut(void **)
 {
-    (void)state;
     char small[4];
     rf_install_path("x", small, sizeof(small));
     assert_int_equal(strlen(small), sizeof(small) - 1);

@@ -52,7 +52,7 @@ static int parse(const char *line)
     static char words[1024];
     int argc = 0;
     arguments[argc++] = (char *)"program";
-    (void)snprintf(words, sizeof(words), "%s", line);
+    snprintf(words, sizeof(words), "%s", line);
     for (char *word = strtok(words, " "); word != nullptr; word = strtok(nullptr, " ")) {
         assert_true(argc < ARGUMENTS_MAX);
         arguments[argc++] = word;
@@ -71,9 +71,8 @@ static void refused(const char *line, const char *text)
     assert_int_equal(err.code, -EINVAL);
 }
 
-static void options_may_have_one_dash_or_two_and_stand_anywhere(void **state)
+static void options_may_have_one_dash_or_two_and_stand_anywhere(void **)
 {
-    (void)state;
     assert_int_equal(parse("match -s h:1 web --group=a k -v"), 3);
     assert_string_equal(arguments[0], "match");
     assert_string_equal(arguments[1], "web");
@@ -90,9 +89,8 @@ static void options_may_have_one_dash_or_two_and_stand_anywhere(void **state)
     assert_false(verbose);
 }
 
-static void options_end_at_two_dashes_and_one_dash_is_none(void **state)
+static void options_end_at_two_dashes_and_one_dash_is_none(void **)
 {
-    (void)state;
     assert_int_equal(parse("match - -- -v --s"), 4);
     assert_string_equal(arguments[1], "-");
     assert_string_equal(arguments[2], "-v");
@@ -100,9 +98,8 @@ static void options_end_at_two_dashes_and_one_dash_is_none(void **state)
     assert_null(given.values);
 }
 
-static void options_not_given_have_their_defaults(void **state)
+static void options_not_given_have_their_defaults(void **)
 {
-    (void)state;
     assert_int_equal(parse("-s x:1 -replicas 7 -v"), 0);
     assert_int_equal(parse(""), 0);
     assert_string_equal(server, "127.0.0.1:9800");
@@ -112,9 +109,8 @@ static void options_not_given_have_their_defaults(void **state)
     assert_null(given.values);
 }
 
-static void options_fill_fields_of_32_bits_and_say_that_they_were_given(void **state)
+static void options_fill_fields_of_32_bits_and_say_that_they_were_given(void **)
 {
-    (void)state;
     assert_int_equal(parse(""), 0);
     assert_int_equal(workers, 1);
     assert_int_equal(level, 1);
@@ -126,18 +122,16 @@ static void options_fill_fields_of_32_bits_and_say_that_they_were_given(void **s
     refused("-workers 4294967296", "-workers '4294967296': allowed 0..4294967295");
 }
 
-static void options_given_twice_are_refused_unless_they_are_lists(void **state)
+static void options_given_twice_are_refused_unless_they_are_lists(void **)
 {
-    (void)state;
     refused("-replicas 1 -replicas=2", "option -replicas is given twice; remove one of the two");
     refused("-v --v=false", "option -v is given twice; remove one of the two");
     assert_int_equal(parse("-registries a:1 -r b:2,c:3"), 0);
     assert_string_equal(registries, "a:1,b:2,c:3");
 }
 
-static void options_that_make_a_list_may_be_given_again_and_again(void **state)
+static void options_that_make_a_list_may_be_given_again_and_again(void **)
 {
-    (void)state;
     assert_int_equal(parse("-remove a match --remove=b:7 -remove a"), 1);
     assert_int_equal(removed.count, 3);
     assert_string_equal(removed.texts[0], "a");
@@ -151,9 +145,8 @@ static void options_that_make_a_list_may_be_given_again_and_again(void **state)
     assert_string_equal(err.text, "option -remove is given more than 1000 times");
 }
 
-static void options_refuse_what_is_no_option_or_lacks_its_value(void **state)
+static void options_refuse_what_is_no_option_or_lacks_its_value(void **)
 {
-    (void)state;
     refused("-x", "unknown option '-x'");
     refused("--grou=a", "unknown option '--grou=a', perhaps -group");
     refused("-gruop a", "unknown option '-gruop', perhaps -group");
@@ -165,9 +158,8 @@ static void options_refuse_what_is_no_option_or_lacks_its_value(void **state)
     refused("-group=a\x01", "-group 'a\\x01': contains control characters");
 }
 
-static void options_numbers_are_decimal_and_within_their_range(void **state)
+static void options_numbers_are_decimal_and_within_their_range(void **)
 {
-    (void)state;
     assert_int_equal(parse("-replicas 65535"), 0);
     assert_int_equal(replicas, 65535);
     refused("-replicas 0", "-replicas '0': allowed 1..65535");
@@ -179,21 +171,19 @@ static void options_numbers_are_decimal_and_within_their_range(void **state)
     assert_int_equal(replicas, 1000); /* the default; nothing of what was refused */
 }
 
-static void options_choices_are_named_when_none_fits(void **state)
+static void options_choices_are_named_when_none_fits(void **)
 {
-    (void)state;
     assert_int_equal(parse("-io epoll"), 0);
     assert_string_equal(engine, "epoll");
     refused("-io kqueue", "-io 'kqueue': expected one of auto, uring, epoll");
 }
 
-static void options_addresses_are_checked_and_left_as_written(void **state)
+static void options_addresses_are_checked_and_left_as_written(void **)
 {
-    (void)state;
     static const char *const good[] = {"h:1", ":65535", "[::1]:80", "10.0.0.1:1", "h", "[::1]"};
     for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
         char line[64];
-        (void)snprintf(line, sizeof(line), "-s %s", good[i]);
+        snprintf(line, sizeof(line), "-s %s", good[i]);
         assert_int_equal(parse(line), 0);
         assert_string_equal(server, good[i]);
     }
@@ -214,9 +204,8 @@ static void options_addresses_are_checked_and_left_as_written(void **state)
     assert_int_equal(parse("-s="), -EINVAL);
 }
 
-static void options_address_lists_are_checked_one_by_one(void **state)
+static void options_address_lists_are_checked_one_by_one(void **)
 {
-    (void)state;
     assert_int_equal(parse("-registries a:1,[::1]:2,c:3"), 0);
     assert_string_equal(registries, "a:1,[::1]:2,c:3");
     refused("-registries a:1,b:0", "port '0' in -registries: allowed 1..65535");
@@ -229,26 +218,23 @@ static void options_address_lists_are_checked_one_by_one(void **state)
     refused(line, "-registries: address of 400 bytes, allowed 1..299");
 }
 
-static void options_addresses_to_bind_may_have_port_0(void **state)
+static void options_addresses_to_bind_may_have_port_0(void **)
 {
-    (void)state;
     assert_int_equal(parse("-bind 127.0.0.1:0"), 0);
     assert_string_equal(own_address, "127.0.0.1:0");
     assert_int_equal(parse("-bind :7370"), 0);
     refused("-bind :65536", "port '65536' in -bind: allowed 0..65535");
 }
 
-static void options_know_the_commands_they_are_for(void **state)
+static void options_know_the_commands_they_are_for(void **)
 {
-    (void)state;
     assert_int_equal(parse("-s h:1 -group a"), 0);
     assert_null(rf_options_out_of_scope(&options, &given, SCOPE_REGISTER));
     assert_string_equal(rf_options_out_of_scope(&options, &given, SCOPE_MATCH)->name, "group");
 }
 
-static void options_help_names_values_and_defaults_within_80_columns(void **state)
+static void options_help_names_values_and_defaults_within_80_columns(void **)
 {
-    (void)state;
     static const struct rf_option long_help[] = {
         {"s", "HOST:PORT",
          "A sentence that is longer than the eighty columns which a line of help may have at most.",
@@ -271,9 +257,8 @@ static void options_help_names_values_and_defaults_within_80_columns(void **stat
     free(text);
 }
 
-static void durations_need_a_unit_and_are_stored_in_milliseconds(void **state)
+static void durations_need_a_unit_and_are_stored_in_milliseconds(void **)
 {
-    (void)state;
     refused("-drain 5", "-drain '5': a duration needs a unit, as in 5ms or 5s");
     refused("-drain 61s", "-drain '61s': allowed 0..1m");
     refused("-drain 1500us", "-drain '1500us': must be a multiple of 1ms");
@@ -281,9 +266,8 @@ static void durations_need_a_unit_and_are_stored_in_milliseconds(void **state)
     assert_int_equal(drain_ms, 1500);
 }
 
-static void a_table_may_have_any_number_of_options(void **state)
+static void a_table_may_have_any_number_of_options(void **)
 {
-    (void)state;
     static struct rf_option many[200];
     for (size_t i = 0; i < 200; i++) {
         many[i] = (struct rf_option){

@@ -51,17 +51,15 @@ static struct lines live_through(int64_t validity_s)
     return lines;
 }
 
-static void a_long_validity_is_announced_daily_for_30_days(void **state)
+static void a_long_validity_is_announced_daily_for_30_days(void **)
 {
-    (void)state;
     const struct lines lines = live_through(365 * DAY_S);
     assert_int_equal(lines.first_soon_s, BEGIN_S + 335 * DAY_S);
     assert_int_equal(lines.soon_count, 31);
 }
 
-static void a_short_one_only_in_its_last_fifth(void **state)
+static void a_short_one_only_in_its_last_fifth(void **)
 {
-    (void)state;
     const struct lines lines = live_through(10 * HOUR_S);
     assert_int_equal(lines.first_soon_s, BEGIN_S + 8 * HOUR_S);
     assert_int_equal(lines.soon_count, 1);

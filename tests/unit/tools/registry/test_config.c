@@ -29,9 +29,8 @@ static int parse(struct rf_registry_config *config, struct rf_error *err, ...)
     return rf_registry_config_init(config, argc, argv, err);
 }
 
-static void config_has_defaults(void **state)
+static void config_has_defaults(void **)
 {
-    (void)state;
     struct rf_registry_config config;
     struct rf_error err;
     assert_int_equal(parse(&config, &err, nullptr), 0);
@@ -61,9 +60,8 @@ static void config_has_defaults(void **state)
     rf_registry_config_fini(&config);
 }
 
-static void config_takes_one_or_two_dashes_and_both_forms_of_value(void **state)
+static void config_takes_one_or_two_dashes_and_both_forms_of_value(void **)
 {
-    (void)state;
     struct rf_registry_config config;
     struct rf_error err;
     assert_int_equal(parse(&config, &err, "-id", "r1", "--bind=127.0.0.1:7001", "-addr=:9001",
@@ -90,9 +88,8 @@ static void config_takes_one_or_two_dashes_and_both_forms_of_value(void **state)
     rf_registry_config_fini(&config);
 }
 
-static void config_takes_empty_addresses_as_not_given(void **state)
+static void config_takes_empty_addresses_as_not_given(void **)
 {
-    (void)state;
     struct rf_registry_config config;
     struct rf_error err;
     assert_int_equal(parse(&config, &err, "-bind=", "-registries=", "-advertise", "",
@@ -118,9 +115,8 @@ static void config_takes_empty_addresses_as_not_given(void **state)
     assert_int_equal(parse(&config, &err, "-registries=", "a:1", nullptr), -EINVAL);
 }
 
-static void config_takes_any_printable_id(void **state)
+static void config_takes_any_printable_id(void **)
 {
-    (void)state;
     static const char *const ids[] = {"app_registry_1", "a b/c:d@\"e\"", "größe"};
     for (size_t i = 0; i < sizeof(ids) / sizeof(ids[0]); i++) {
         struct rf_registry_config config;
@@ -131,9 +127,8 @@ static void config_takes_any_printable_id(void **state)
     }
 }
 
-static void config_limits_of_the_server_are_options(void **state)
+static void config_limits_of_the_server_are_options(void **)
 {
-    (void)state;
     struct rf_registry_config config;
     struct rf_error err;
     assert_int_equal(parse(&config, &err, "-busy-poll", "50us", "-max-connections", "7",
@@ -154,9 +149,8 @@ static void config_limits_of_the_server_are_options(void **state)
     assert_non_null(strstr(err.text, "1ms..24h"));
 }
 
-static void config_errors_name_the_option_and_what_is_allowed(void **state)
+static void config_errors_name_the_option_and_what_is_allowed(void **)
 {
-    (void)state;
     struct rf_registry_config config;
     struct rf_error err;
     assert_int_equal(parse(&config, &err, "-bogus", nullptr), -EINVAL);
@@ -185,9 +179,8 @@ static void config_errors_name_the_option_and_what_is_allowed(void **state)
 }
 
 /* Otherwise the error would only be that the port is in use. */
-static void config_refuses_one_port_for_gossip_and_clients(void **state)
+static void config_refuses_one_port_for_gossip_and_clients(void **)
 {
-    (void)state;
     static const struct {
         const char *bind;
         const char *addr;
@@ -215,9 +208,8 @@ static void config_refuses_one_port_for_gossip_and_clients(void **state)
     }
 }
 
-static void config_refuses_more_registries_than_the_limit(void **state)
+static void config_refuses_more_registries_than_the_limit(void **)
 {
-    (void)state;
     struct rf_registry_config config;
     struct rf_error err;
     char list[(RF_GOSSIP_SEEDS_MAX + 1) * sizeof("a:1")] = "a:1";
@@ -231,9 +223,8 @@ static void config_refuses_more_registries_than_the_limit(void **state)
     assert_int_equal(parse(&config, &err, "-registries", list, nullptr), RF_ELIMIT);
 }
 
-static void config_help_and_version_need_nothing_else(void **state)
+static void config_help_and_version_need_nothing_else(void **)
 {
-    (void)state;
     struct rf_registry_config config;
     struct rf_error err;
     assert_int_equal(parse(&config, &err, "--help", nullptr), 0);
@@ -249,9 +240,8 @@ static void config_help_and_version_need_nothing_else(void **state)
     assert_true(config.version);
 }
 
-static void advertised_address_is_made_of_advertise_addr_and_the_bound_port(void **state)
+static void advertised_address_is_made_of_advertise_addr_and_the_bound_port(void **)
 {
-    (void)state;
     static const struct {
         const char *addr;
         const char *advertise;

@@ -28,9 +28,8 @@ static const struct rf_counter_info *find(const char *name)
     return nullptr;
 }
 
-static void every_bounded_queue_and_buffer_shows_its_depth(void **state)
+static void every_bounded_queue_and_buffer_shows_its_depth(void **)
 {
-    (void)state;
     static const char *const gauges[] = {"swim_nodes",
                                          "swim_queue_depth",
                                          "swim_relays",
@@ -56,9 +55,8 @@ static void every_bounded_queue_and_buffer_shows_its_depth(void **state)
     assert_non_null(find("serf_dropped_limit")); /* not serf_serf_... */
 }
 
-static void names_are_there_once_and_all_fit_into_an_info_reply(void **state)
+static void names_are_there_once_and_all_fit_into_an_info_reply(void **)
 {
-    (void)state;
     rf_gossip_metrics_init(&metrics);
     struct rf_counters_view view = rf_gossip_metrics_view(&metrics);
     for (size_t i = 0; i < view.count; i++) {

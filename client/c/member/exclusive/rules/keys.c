@@ -62,9 +62,8 @@ static void relabel(struct rf_machine *machine, const struct rf_set *keys,
 }
 
 /* The first use starts a generation, because another member may have continued the previous one. */
-static void mark_used(struct rf_label *label, uint64_t timestamp)
+static void mark_used(struct rf_label *label, uint64_t)
 {
-    (void)timestamp;
     if (rf_label_is_unused(*label)) {
         label->generation = label->unused_since;
         label->unused_since = RF_IN_USE;
@@ -78,9 +77,8 @@ static void mark_used_if_reset_at(struct rf_label *label, uint64_t timestamp)
     }
 }
 
-static void mark_authoritative(struct rf_label *label, uint64_t timestamp)
+static void mark_authoritative(struct rf_label *label, uint64_t)
 {
-    (void)timestamp;
     label->is_authoritative = true;
 }
 

@@ -216,9 +216,8 @@ static bool has_stalled(struct rf_machine *machine, const struct rf_arrival *arr
                              arrival->last_progress_at_ns + RF_GIVE_UP_TIMEOUTS * timeout_ns);
 }
 
-static bool is_transfer(struct rf_machine *machine, const struct rf_arrival *arrival)
+static bool is_transfer(struct rf_machine *, const struct rf_arrival *arrival)
 {
-    (void)machine;
     return arrival->kind == RF_MESSAGE_TRANSFER;
 }
 

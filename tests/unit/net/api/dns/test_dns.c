@@ -34,9 +34,8 @@ static uint8_t query[RF_DNS_QUERY_SIZE_MAX];
 static size_t query_size;
 static ns_msg reply;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     catalog = nullptr;
     memset(&counters, 0, sizeof(counters));
     cache = (struct rf_dns_cache){};
@@ -45,9 +44,8 @@ static int set_up(void **state)
     return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rf_dns_cache_fini(&cache);
     rf_catalog_free(catalog);
     rf_member_table_free(table);
@@ -157,9 +155,8 @@ static void expect_count(const char *name, ns_type type, int count, bool is_trun
     assert_int_equal(ns_msg_getflag(reply, ns_f_tc), is_truncated);
 }
 
-static void a_group_has_each_address_of_its_ring_once(void **state)
+static void a_group_has_each_address_of_its_ring_once(void **)
 {
-    (void)state;
     add("web", "10.0.0.1:80");
     add("web", "[::ffff:10.0.0.1]:81");
     add("web", "[2001:db8::1]:80");
@@ -174,9 +171,8 @@ static void a_group_has_each_address_of_its_ring_once(void **state)
     EXPECT("web.regfast", cname, "OK; regfast SOA");
 }
 
-static void each_member_comes_first_equally_often(void **state)
+static void each_member_comes_first_equally_often(void **)
 {
-    (void)state;
     put("web", "10.0.0.9:80", 10, RF_MEMBER_FAILED);
     add("web", "10.0.0.1:80");
     add("web", "10.0.0.2:80");
@@ -186,9 +182,8 @@ static void each_member_comes_first_equally_often(void **state)
     }
 }
 
-static void services_have_weights_and_targets_that_resolve(void **state)
+static void services_have_weights_and_targets_that_resolve(void **)
 {
-    (void)state;
     put("web", "10.0.0.1:80", 3000, RF_MEMBER_ALIVE);
     add("web", "10.0.0.1:80");
     add("web", "[::1]:81");
@@ -208,9 +203,8 @@ static void services_have_weights_and_targets_that_resolve(void **state)
     EXPECT("10-0-0-256-80.by-ip.regfast", a, "NXDOMAIN; regfast SOA");
 }
 
-static void a_host_name_is_an_alias(void **state)
+static void a_host_name_is_an_alias(void **)
 {
-    (void)state;
     add("db", "db.example:5432");
     add("long", NAME_253);
     EXPECT("alice.db.regfast", aaaa, "OK; db.example");
@@ -221,9 +215,8 @@ static void a_host_name_is_an_alias(void **state)
     EXPECT("db.regfast", a, "OK; db.example");
 }
 
-static void an_addr_without_a_host_has_no_record(void **state)
+static void an_addr_without_a_host_has_no_record(void **)
 {
-    (void)state;
     const char *addrs[] = {
         "http://10.0.0.1:80", "unix:/run/web", ":80", "0.0.0.0:80", "a..b:80", ".:80", "a=b:80",
         (LABEL_60 "abcd:80"), (NAME_253 "j")};
@@ -234,9 +227,8 @@ static void an_addr_without_a_host_has_no_record(void **state)
     }
 }
 
-static void a_group_whose_name_is_no_label_gets_one(void **state)
+static void a_group_whose_name_is_no_label_gets_one(void **)
 {
-    (void)state;
     add("Shop/API.v2", "10.0.0.1:80");
     add(LABEL_60 "abcdef", "10.0.0.2:80");
     EXPECT("alice.shop-api-v2.regfast", a, "OK; 10.0.0.1");
@@ -249,9 +241,8 @@ static void a_group_whose_name_is_no_label_gets_one(void **state)
     EXPECT("shop-api-v2.regfast", a, "OK; 10.0.0.4");
 }
 
-static void an_empty_group_does_not_answer_with_the_members_of_another(void **state)
+static void an_empty_group_does_not_answer_with_the_members_of_another(void **)
 {
-    (void)state;
     add("shop.staging", "10.0.0.1:80");
     put("Shop.staging", "10.0.0.2:80", 10, RF_MEMBER_LEFT);
     EXPECT("alice.shop-staging.regfast", a, "NXDOMAIN; regfast SOA");
@@ -259,9 +250,8 @@ static void an_empty_group_does_not_answer_with_the_members_of_another(void **st
     EXPECT("alice.shop-staging.regfast", a, "NXDOMAIN; regfast SOA");
 }
 
-static void other_names_are_empty_unknown_or_refused(void **state)
+static void other_names_are_empty_unknown_or_refused(void **)
 {
-    (void)state;
     add("web", "10.0.0.1:80");
     put("gone", "10.0.0.2:80", 10, RF_MEMBER_FAILED);
     EXPECT("regfast", soa, "OK; SOA");
@@ -284,9 +274,8 @@ static void other_names_are_empty_unknown_or_refused(void **state)
     assert_int_equal(requests_with_code(&counters.requests, RF_CODE_UNIMPLEMENTED), 4);
 }
 
-static void a_registry_that_cannot_know_denies_no_group(void **state)
+static void a_registry_that_cannot_know_denies_no_group(void **)
 {
-    (void)state;
     EXPECT("web.regfast", a, "SERVFAIL");
     add("web", "10.0.0.1:80");
     put("gone", "10.0.0.2:80", 10, RF_MEMBER_FAILED);
@@ -303,9 +292,8 @@ static void a_registry_that_cannot_know_denies_no_group(void **state)
     EXPECT("web.regfast", a, "OK; 10.0.0.1");
 }
 
-static void a_large_group_fills_the_size_that_the_client_allows(void **state)
+static void a_large_group_fills_the_size_that_the_client_allows(void **)
 {
-    (void)state;
     add_many("web", 5000);
     expect_count("web.regfast", ns_t_a, 30, true);
     expect_count("_web._tcp.regfast", ns_t_srv, 9, true);
@@ -324,9 +312,8 @@ static void a_large_group_fills_the_size_that_the_client_allows(void **state)
     assert_int_equal(rf_counter_get(&counters.dns_replies_truncated), 9);
 }
 
-static void a_group_is_parsed_once_for_each_version(void **state)
+static void a_group_is_parsed_once_for_each_version(void **)
 {
-    (void)state;
     add_many("web", 100);
     for (int i = 0; i < 3; i++) {
         add("other", "10.0.0.1:80");
@@ -362,9 +349,8 @@ static size_t count_with_label(const char *label)
     return count;
 }
 
-static void the_search_for_a_label_finds_what_a_full_scan_finds(void **state)
+static void the_search_for_a_label_finds_what_a_full_scan_finds(void **)
 {
-    (void)state;
     struct rf_random random = {.state = 1};
     char name[5];
     for (int i = 0; i < 400; i++) {
@@ -381,17 +367,15 @@ static void the_search_for_a_label_finds_what_a_full_scan_finds(void **state)
     }
 }
 
-static void missing_addresses_of_targets_are_no_truncation(void **state)
+static void missing_addresses_of_targets_are_no_truncation(void **)
 {
-    (void)state;
     add_many("web", 9);
     expect_count("_web._tcp.regfast", ns_t_srv, 9, false);
     assert_int_equal(ns_msg_count(reply, ns_s_ar), 2);
 }
 
-static void wrong_queries_get_an_error_or_no_reply(void **state)
+static void wrong_queries_get_an_error_or_no_reply(void **)
 {
-    (void)state;
     static const struct {
         size_t at;
         uint8_t value;
@@ -421,9 +405,8 @@ static void wrong_queries_get_an_error_or_no_reply(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
-static void only_changed_addresses_are_parsed_again(void **state)
+static void only_changed_addresses_are_parsed_again(void **)
 {
-    (void)state;
     struct rf_member member = {.id = "a",
                                .group = "web",
                                .addr = "[2001:db8::f0:a]:80",
@@ -447,9 +430,8 @@ static void only_changed_addresses_are_parsed_again(void **state)
     assert_int_equal(cache.parsed_count, 22 + 2); /* the invalid address is tried again */
 }
 
-static void services_from_reused_addresses_equal_fresh_ones(void **state)
+static void services_from_reused_addresses_equal_fresh_ones(void **)
 {
-    (void)state;
     static const char *const addrs[] = {"10.0.0.1:80",        "10.0.0.1:81",    "10.0.0.2",
                                         "[2001:db8::f0:a]:1", "example.org:80", "?"};
     struct rf_random random = {.state = 1};

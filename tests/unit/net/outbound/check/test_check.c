@@ -77,9 +77,8 @@ static int take_request(struct fixture *fixture)
 
 /* Results: + passed, - error, t timeout. Health: . healthy, ? no verdict yet, and the failures
  * E error, T timeout, N never passed. */
-static void health_follows_fall_and_rise(void **state)
+static void health_follows_fall_and_rise(void **)
 {
-    (void)state;
     static const struct {
         uint32_t fall, rise;
         const char *results, *expected;
@@ -103,9 +102,8 @@ static void health_follows_fall_and_rise(void **state)
     }
 }
 
-static void tcp_follows_the_port(void **state)
+static void tcp_follows_the_port(void **)
 {
-    (void)state;
     struct fixture fixture = fixture_begin(RF_CHECK_TCP);
     static const uint64_t starts_ms[] = {0, 500, 1000, 2000};
     for (int i = 0; i < 4; i++) {
@@ -120,9 +118,8 @@ static void tcp_follows_the_port(void **state)
 }
 
 /* The kernel completes the handshake if this process stalls for 200 ms, so a few may be seen. */
-static void a_service_never_sees_a_tcp_check(void **state)
+static void a_service_never_sees_a_tcp_check(void **)
 {
-    (void)state;
     struct fixture fixture = fixture_begin(RF_CHECK_TCP);
     assert_int_equal(listen(fixture.fd, 8), 0);
     int seen_count = 0;
@@ -139,9 +136,8 @@ static void a_service_never_sees_a_tcp_check(void **state)
 }
 
 /* A full accept queue drops a SYN, as a network might. */
-static void a_lost_handshake_is_repeated_within_the_attempt(void **state)
+static void a_lost_handshake_is_repeated_within_the_attempt(void **)
 {
-    (void)state;
     struct fixture fixture = fixture_begin(RF_CHECK_TCP);
     struct sockaddr_storage name;
     socklen_t size = sizeof(name);
@@ -161,9 +157,8 @@ static void a_lost_handshake_is_repeated_within_the_attempt(void **state)
     fixture_end(&fixture);
 }
 
-static void http_judges_answers_that_come_byte_by_byte(void **state)
+static void http_judges_answers_that_come_byte_by_byte(void **)
 {
-    (void)state;
     const char *const cases[][2] = {
         {"HTTP/1.1 503 Busy\r\n\r\n", "status 503"},
         {"HTTP/1.1 200 OK\r\n\r\nfine", ""},
@@ -212,9 +207,8 @@ static uint64_t time_out(struct rf_check *check)
     return at_ns / RF_MS;
 }
 
-static void a_hang_just_after_a_good_try_is_a_timeout_within_ten_seconds(void **state)
+static void a_hang_just_after_a_good_try_is_a_timeout_within_ten_seconds(void **)
 {
-    (void)state;
     struct fixture fixture = fixture_begin(RF_CHECK_HTTP);
     assert_int_equal(listen(fixture.fd, 8), 0);
     answer(&fixture, take_request(&fixture));
@@ -230,9 +224,8 @@ static void a_hang_just_after_a_good_try_is_a_timeout_within_ten_seconds(void **
     fixture_end(&fixture);
 }
 
-static void a_pause_of_three_seconds_is_one_failure_at_most(void **state)
+static void a_pause_of_three_seconds_is_one_failure_at_most(void **)
 {
-    (void)state;
     struct fixture fixture = fixture_begin(RF_CHECK_HTTP);
     assert_int_equal(listen(fixture.fd, 8), 0);
     const int fd = take_request(&fixture);
@@ -248,9 +241,8 @@ static void a_pause_of_three_seconds_is_one_failure_at_most(void **state)
     fixture_end(&fixture);
 }
 
-static void an_endless_response_is_truncated(void **state)
+static void an_endless_response_is_truncated(void **)
 {
-    (void)state;
     static const char bytes[4096] = "HTTP/1.1 200 OK\r\n\r\n";
     struct fixture fixture = fixture_begin(RF_CHECK_HTTP);
     assert_int_equal(listen(fixture.fd, 8), 0);
@@ -266,9 +258,8 @@ static void an_endless_response_is_truncated(void **state)
     fixture_end(&fixture);
 }
 
-static void our_lack_of_descriptors_does_not_count(void **state)
+static void our_lack_of_descriptors_does_not_count(void **)
 {
-    (void)state;
     struct fixture fixture = fixture_begin(RF_CHECK_TCP);
     struct rlimit before;
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
@@ -279,9 +270,8 @@ static void our_lack_of_descriptors_does_not_count(void **state)
     fixture_end(&fixture);
 }
 
-static void targets_are_read_or_refused(void **state)
+static void targets_are_read_or_refused(void **)
 {
-    (void)state;
     const struct rf_host_port service = {"10.0.0.1", 81};
     const char *const good[][2] = {{"tcp", "10.0.0.1 81 "},
                                    {"http://web", "web 80 /"},

@@ -312,9 +312,8 @@ static void assert_owner(const struct rf_wire_owner *owner, const struct rf_memb
     assert_text(owner->addr, member->addr);
 }
 
-static void binary_match_names_the_owner_and_the_group_version(void **state)
+static void binary_match_names_the_owner_and_the_group_version(void **)
 {
-    (void)state;
     stream_start();
     add_match("web", "alice");
     converse_whole();
@@ -327,9 +326,8 @@ static void binary_match_names_the_owner_and_the_group_version(void **state)
     assert_int_equal(rf_counter_get(&counters.keys_matched), 1);
 }
 
-static void binary_match_without_an_owner_is_not_found(void **state)
+static void binary_match_without_an_owner_is_not_found(void **)
 {
-    (void)state;
     const char *const groups[] = {"nobody", "gone", "we", "webb"};
     for (size_t i = 0; i < sizeof(groups) / sizeof(groups[0]); i++) {
         stream_start();
@@ -342,9 +340,8 @@ static void binary_match_without_an_owner_is_not_found(void **state)
 }
 
 /* What add_everything asks, of a registry that does not hear the others. */
-static void binary_answers_say_how_well_the_registry_hears_the_others(void **state)
+static void binary_answers_say_how_well_the_registry_hears_the_others(void **)
 {
-    (void)state;
     static const enum rf_cluster_state cluster_states[] = {RF_CLUSTER_ALONE, RF_CLUSTER_STALE,
                                                            RF_CLUSTER_UNAVAILABLE};
     stream_start();
@@ -392,9 +389,8 @@ static void binary_answers_say_how_well_the_registry_hears_the_others(void **sta
 
 /* Runs of equal names, of all sizes: short owners and long ones, groups that share a beginning,
  * more than are answered at once. */
-static void binary_runs_of_matches_answer_each_from_its_group(void **state)
+static void binary_runs_of_matches_answer_each_from_its_group(void **)
 {
-    (void)state;
     static const char *const groups[] = {"web", "big", "web", "wex", "gone"};
     constexpr int COUNT = 1000;
     const char *names[COUNT];
@@ -427,9 +423,8 @@ static void binary_runs_of_matches_answer_each_from_its_group(void **state)
     assert_int_equal(requests_of_method(&counters.requests, RF_METHOD_MATCH), COUNT);
 }
 
-static void binary_match_many_answers_keys_in_their_order(void **state)
+static void binary_match_many_answers_keys_in_their_order(void **)
 {
-    (void)state;
     stream_start();
     add_match_many("web", RF_WIRE_KEYS_MAX);
     converse_whole();
@@ -447,9 +442,8 @@ static void binary_match_many_answers_keys_in_their_order(void **state)
     assert_int_equal(rf_counter_get(&counters.keys_matched), RF_WIRE_KEYS_MAX);
 }
 
-static void binary_owners_are_distinct_and_begin_with_the_owner(void **state)
+static void binary_owners_are_distinct_and_begin_with_the_owner(void **)
 {
-    (void)state;
     stream_start();
     add_owners("web", "alice", 50);
     converse_whole();
@@ -467,9 +461,8 @@ static void binary_owners_are_distinct_and_begin_with_the_owner(void **state)
     assert_owner(&owners[0], owner_named("web", "alice"));
 }
 
-static void binary_members_come_in_pages_and_all_of_them(void **state)
+static void binary_members_come_in_pages_and_all_of_them(void **)
 {
-    (void)state;
     const struct rf_group *group = group_named("big");
     char after[SAMPLE_BIG_NAME_SIZE + 1] = "";
     size_t seen = 0;
@@ -504,9 +497,8 @@ static void binary_members_come_in_pages_and_all_of_them(void **state)
     assert_int_equal(pages_count, 3);
 }
 
-static void binary_groups_say_what_each_holds(void **state)
+static void binary_groups_say_what_each_holds(void **)
 {
-    (void)state;
     stream_start();
     add_groups("");
     converse_whole();
@@ -537,9 +529,8 @@ static bool find_info(struct rf_wire_cursor entries, const char *name, struct rf
     return false;
 }
 
-static void binary_info_has_facts_and_counters(void **state)
+static void binary_info_has_facts_and_counters(void **)
 {
-    (void)state;
     rf_histogram_add(&latency, 1500, 3); /* before: nothing of this test's own is counted yet */
     stream_start();
     add_match("web", "alice");
@@ -580,9 +571,8 @@ static void binary_info_has_facts_and_counters(void **state)
     rf_histogram_clear(&latency);
 }
 
-static void binary_ping_comes_back(void **state)
+static void binary_ping_comes_back(void **)
 {
-    (void)state;
     stream_start();
     add_frame(RF_WIRE_PING, "hello");
     converse_whole();
@@ -612,9 +602,8 @@ static struct rf_wire_watch_reply first_page(void)
     return reply;
 }
 
-static void binary_watch_begins_once_and_is_told_later(void **state)
+static void binary_watch_begins_once_and_is_told_later(void **)
 {
-    (void)state;
     const struct rf_group *web = rf_catalog_group(catalog, "web", 3);
     const uint64_t instances[] = {info.instance + 1, info.instance};
     for (int i = 0; i < 2; i++) {
@@ -638,9 +627,8 @@ static void binary_watch_begins_once_and_is_told_later(void **state)
     }
 }
 
-static void binary_watch_that_is_refused_says_why_and_the_connection_goes_on(void **state)
+static void binary_watch_that_is_refused_says_why_and_the_connection_goes_on(void **)
 {
-    (void)state;
     stream_start();
     for (int i = 0; i <= RF_WATCHES_CONNECTION_MAX; i++) {
         add_watch("web", 0, 0);
@@ -655,9 +643,8 @@ static void binary_watch_that_is_refused_says_why_and_the_connection_goes_on(voi
     assert_int_equal(replies.status, RF_PROTOCOL_NEED_INPUT);
 }
 
-static void binary_watch_that_is_malformed_does_not_begin_and_closes(void **state)
+static void binary_watch_that_is_malformed_does_not_begin_and_closes(void **)
 {
-    (void)state;
     stream_start();
     add_frame(RF_WIRE_WATCH, "\003web and not the right size");
     add_watch("web", 0, 0);
@@ -667,9 +654,8 @@ static void binary_watch_that_is_malformed_does_not_begin_and_closes(void **stat
     assert_int_equal(replies.status, RF_PROTOCOL_CLOSE);
 }
 
-static void binary_unknown_operation_is_answered_and_the_connection_goes_on(void **state)
+static void binary_unknown_operation_is_answered_and_the_connection_goes_on(void **)
 {
-    (void)state;
     stream_start();
     add_frame(200, "?");
     add_frame(255, "");
@@ -682,9 +668,8 @@ static void binary_unknown_operation_is_answered_and_the_connection_goes_on(void
 }
 
 /* The request is answered with MALFORMED after the replies before it; nothing after it counts. */
-static void binary_malformed_request_is_answered_and_closes(void **state)
+static void binary_malformed_request_is_answered_and_closes(void **)
 {
-    (void)state;
     stream_start();
     add_match("web", "alice");
     add_frame(RF_WIRE_INFO, "INFO has no payload");
@@ -698,9 +683,8 @@ static void binary_malformed_request_is_answered_and_closes(void **state)
 }
 
 /* Else the reply would say that it answers no request. */
-static void binary_request_of_operation_none_is_malformed_and_closes(void **state)
+static void binary_request_of_operation_none_is_malformed_and_closes(void **)
 {
-    (void)state;
     stream_start();
     add_frame(RF_WIRE_NONE, "");
     add_match("web", "bob");
@@ -710,9 +694,8 @@ static void binary_request_of_operation_none_is_malformed_and_closes(void **stat
     expect_no_more();
 }
 
-static void binary_malformed_match_among_good_ones_closes_in_its_turn(void **state)
+static void binary_malformed_match_among_good_ones_closes_in_its_turn(void **)
 {
-    (void)state;
     stream_start();
     for (int i = 0; i < 5; i++) {
         add_match("web", "alice");
@@ -727,9 +710,8 @@ static void binary_malformed_match_among_good_ones_closes_in_its_turn(void **sta
 }
 
 /* The frame starts like the one before it, but ends within the name, or is too large. */
-static void binary_match_of_a_wrong_size_does_not_join_a_batch(void **state)
+static void binary_match_of_a_wrong_size_does_not_join_a_batch(void **)
 {
-    (void)state;
     static const uint32_t sizes[] = {3, RF_WIRE_REQUEST_SIZE_MAX - RF_WIRE_HEADER_SIZE + 1};
     for (size_t i = 0; i < 2; i++) {
         stream_start();
@@ -748,9 +730,8 @@ static void binary_match_of_a_wrong_size_does_not_join_a_batch(void **state)
 }
 
 /* Keys are answered by and by: what the good ones got must not show. */
-static void binary_malformed_key_behind_many_good_ones_gets_one_reply(void **state)
+static void binary_malformed_key_behind_many_good_ones_gets_one_reply(void **)
 {
-    (void)state;
     const size_t count = 200;
     for (int wrong = 0; wrong < 2; wrong++) {
         for (int group = 0; group < 3; group++) {
@@ -770,9 +751,8 @@ static void binary_malformed_key_behind_many_good_ones_gets_one_reply(void **sta
     }
 }
 
-static void binary_frame_too_large_is_refused_by_its_header_alone(void **state)
+static void binary_frame_too_large_is_refused_by_its_header_alone(void **)
 {
-    (void)state;
     stream_start();
     rf_wire_header_store(stream_at(), RF_WIRE_MATCH, RF_WIRE_OK, 9, RF_WIRE_REQUEST_SIZE_MAX);
     stream.size += RF_WIRE_HEADER_SIZE;
@@ -782,9 +762,8 @@ static void binary_frame_too_large_is_refused_by_its_header_alone(void **state)
     assert_int_equal(requests_with_code(&counters.requests, RF_CODE_TOO_LARGE), 1);
 }
 
-static void binary_count_over_its_limit_is_refused_and_the_connection_goes_on(void **state)
+static void binary_count_over_its_limit_is_refused_and_the_connection_goes_on(void **)
 {
-    (void)state;
     /* A right request whose count is made wrong, wherever the layout has it. */
     stream_start();
     add_owners("web", "k", 1);
@@ -809,9 +788,8 @@ static void binary_count_over_its_limit_is_refused_and_the_connection_goes_on(vo
     assert_int_equal(replies.status, RF_PROTOCOL_NEED_INPUT);
 }
 
-static void binary_other_version_is_told_and_closed(void **state)
+static void binary_other_version_is_told_and_closed(void **)
 {
-    (void)state;
     stream_start();
     stream.data[4] = RF_WIRE_VERSION + 1;
     add_match("web", "alice");
@@ -820,18 +798,16 @@ static void binary_other_version_is_told_and_closed(void **state)
     (void)only_reply(RF_WIRE_UNSUPPORTED);
 }
 
-static void binary_other_protocol_is_closed_without_a_word(void **state)
+static void binary_other_protocol_is_closed_without_a_word(void **)
 {
-    (void)state;
     const char *http = "GET / HTTP/1.1\r\n\r\n";
     converse(&replies, (const uint8_t *)http, strlen(http), strlen(http), 1024);
     assert_int_equal(replies.status, RF_PROTOCOL_CLOSE);
     assert_int_equal(replies.size, 0);
 }
 
-static void detect_decides_as_soon_as_bytes_allow(void **state)
+static void detect_decides_as_soon_as_bytes_allow(void **)
 {
-    (void)state;
     const struct rf_protocol *protocol = nullptr;
     for (size_t size = 0; size < RF_WIRE_PREFACE_SIZE; size++) {
         assert_false(rf_detect(rf_wire_preface, size, &protocol));
@@ -856,9 +832,8 @@ static void assert_same_replies(void)
     assert_int_equal(other_replies.status, replies.status);
 }
 
-static void binary_byte_by_byte_equals_all_at_once(void **state)
+static void binary_byte_by_byte_equals_all_at_once(void **)
 {
-    (void)state;
     stream_start();
     add_everything();
     converse_whole();
@@ -901,9 +876,8 @@ static void add_mixed_lookups(size_t count)
     }
 }
 
-static void binary_mixed_lookups_are_answered_and_counted_like_single_ones(void **state)
+static void binary_mixed_lookups_are_answered_and_counted_like_single_ones(void **)
 {
-    (void)state;
     stream_start();
     add_mixed_lookups(1000);
     converse(&replies, stream.data, stream.size, 1, SMALL_ROOM);
@@ -931,9 +905,8 @@ static struct rf_protocol_result take_busy_turn(void)
     return result;
 }
 
-static void binary_turn_ends_within_a_pipeline(void **state)
+static void binary_turn_ends_within_a_pipeline(void **)
 {
-    (void)state;
     stream_start();
     for (int i = 0; i < RF_PIPELINE_MAX; i++) {
         add_match("big", "alice");
@@ -950,9 +923,8 @@ static void binary_turn_ends_within_a_pipeline(void **state)
     assert_int_equal(take_busy_turn().answered, 2);
 }
 
-static void binary_output_in_any_room_equals_all_at_once(void **state)
+static void binary_output_in_any_room_equals_all_at_once(void **)
 {
-    (void)state;
     stream_start();
     add_everything();
     converse_whole();
@@ -963,9 +935,8 @@ static void binary_output_in_any_room_equals_all_at_once(void **state)
     }
 }
 
-static void binary_cut_anywhere_answers_what_was_whole(void **state)
+static void binary_cut_anywhere_answers_what_was_whole(void **)
 {
-    (void)state;
     stream_start();
     add_everything();
     converse_whole();
@@ -981,9 +952,8 @@ static void binary_cut_anywhere_answers_what_was_whole(void **state)
 }
 
 /* Whatever one wrong byte makes of a stream, replies stay well formed and the machine ends. */
-static void binary_one_wrong_byte_anywhere_does_no_harm(void **state)
+static void binary_one_wrong_byte_anywhere_does_no_harm(void **)
 {
-    (void)state;
     stream_start();
     add_match("web", "alice");
     add_match_many("web", 3);
@@ -1009,17 +979,15 @@ static void binary_one_wrong_byte_anywhere_does_no_harm(void **state)
     }
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     catalog = sample_catalog();
     rf_watches_init(&watches, &counters);
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     hang_up();
     rf_watches_fini(&watches);
     rf_balancers_fini(&balancers);

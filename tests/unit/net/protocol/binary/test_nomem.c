@@ -61,9 +61,8 @@ static bool watch_with_failing(const struct rf_catalog *catalog, size_t number)
     return has_failed;
 }
 
-static void binary_watch_without_memory_is_refused_and_the_connection_goes_on(void **state)
+static void binary_watch_without_memory_is_refused_and_the_connection_goes_on(void **)
 {
-    (void)state;
     struct rf_catalog *catalog = sample_catalog();
     size_t failed_count = 0;
     while (watch_with_failing(catalog, failed_count + 1)) {

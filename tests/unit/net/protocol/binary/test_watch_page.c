@@ -44,17 +44,15 @@ static struct rf_member_table *table;
 static struct rf_catalog *catalog;
 static struct watcher watcher;
 
-static int start(void **state)
+static int start(void **)
 {
-    (void)state;
     catalog = nullptr;
     memset(&watcher, 0, sizeof(watcher));
     return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rf_catalog_free(catalog);
     rf_member_table_free(table);
     return 0;
@@ -62,7 +60,7 @@ static int tear_down(void **state)
 
 static void id_of(int number, char id[ID_SIZE + 1])
 {
-    (void)snprintf(id, ID_SIZE + 1, "m%0*d", ID_SIZE - 1, number);
+    snprintf(id, ID_SIZE + 1, "m%0*d", ID_SIZE - 1, number);
 }
 
 static int number_of(struct rf_slice id)
@@ -252,9 +250,8 @@ static void change_something(struct rf_random *random)
     }
 }
 
-static void complete_updates_make_what_the_group_is_whatever_happens_between_pages(void **state)
+static void complete_updates_make_what_the_group_is_whatever_happens_between_pages(void **)
 {
-    (void)state;
     const uint64_t seed = 20261123;
     struct rf_random random = {.state = seed};
     printf("seed %llu\n", (unsigned long long)seed);
@@ -284,9 +281,8 @@ static void complete_updates_make_what_the_group_is_whatever_happens_between_pag
     assert_true(watcher.restarts > 0 && no_room > 0);
 }
 
-static void group_that_vanishes_and_comes_back_is_told_whole(void **state)
+static void group_that_vanishes_and_comes_back_is_told_whole(void **)
 {
-    (void)state;
     commit();
     assert_int_equal(take_update(), 0); /* it does not exist: that is told, too */
     assert_true(watcher.head.is_snapshot);
@@ -311,9 +307,8 @@ static void group_that_vanishes_and_comes_back_is_told_whole(void **state)
     assert_true(watcher.head.is_snapshot);
 }
 
-static void watch_goes_on_from_a_version_that_is_known(void **state)
+static void watch_goes_on_from_a_version_that_is_known(void **)
 {
-    (void)state;
     for (int i = 0; i < 10; i++) {
         put(i, 1, RF_MEMBER_ALIVE);
     }
@@ -330,9 +325,8 @@ static void watch_goes_on_from_a_version_that_is_known(void **state)
     assert_false(watcher.head.is_snapshot);
 }
 
-static void watch_from_a_version_unknown_or_too_old_is_told_whole(void **state)
+static void watch_from_a_version_unknown_or_too_old_is_told_whole(void **)
 {
-    (void)state;
     for (int i = 0; i < RF_TOMBSTONES_MAX + 2; i++) {
         put(i, 1, RF_MEMBER_ALIVE);
     }
@@ -351,9 +345,8 @@ static void watch_from_a_version_unknown_or_too_old_is_told_whole(void **state)
     assert_true(watcher.head.is_snapshot);
 }
 
-static void whole_update_begins_again_if_its_end_cannot_be_told(void **state)
+static void whole_update_begins_again_if_its_end_cannot_be_told(void **)
 {
-    (void)state;
     for (int i = 0; i < IDS; i++) {
         put(i, 1, RF_MEMBER_ALIVE);
     }
@@ -373,9 +366,8 @@ static void whole_update_begins_again_if_its_end_cannot_be_told(void **state)
 }
 
 /* Else somebody who needs a second for each page would never be told a whole. */
-static void update_ends_though_the_group_changes_before_each_page(void **state)
+static void update_ends_though_the_group_changes_before_each_page(void **)
 {
-    (void)state;
     for (int i = 0; i < IDS; i++) {
         put(i, 1, RF_MEMBER_ALIVE);
     }

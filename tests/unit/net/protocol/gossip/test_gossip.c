@@ -16,9 +16,8 @@
 #include "net/protocol/detect.h"
 #include "tests/support/vectors.h"
 
-static void gossip_that_joins_is_known_by_its_first_bytes(void **state)
+static void gossip_that_joins_is_known_by_its_first_bytes(void **)
 {
-    (void)state;
     static const struct {
         const char *name;
         enum rf_gossip_first kind;
@@ -44,9 +43,8 @@ static void gossip_that_joins_is_known_by_its_first_bytes(void **state)
     vectors_free();
 }
 
-static void gossip_is_not_what_other_protocols_begin_with(void **state)
+static void gossip_is_not_what_other_protocols_begin_with(void **)
 {
-    (void)state;
     static const char *const others[] = {
         "GET / HTTP/1.1", "PRI * HTTP/2.0", "\x16\x03\x01\x02\x01\x01",
         "\nquit\n\n\n\n", "\x06\x01",
@@ -68,9 +66,8 @@ static void assert_refused(const char *address, const char *expected)
     assert_memory_equal(message.err.error.data, expected, strlen(expected));
 }
 
-static void gossip_is_answered_with_the_right_address(void **state)
+static void gossip_is_answered_with_the_right_address(void **)
 {
-    (void)state;
     assert_refused("10.0.0.1:7370",
                    "this is the address for clients of a registry; its gossip address is "
                    "10.0.0.1:7370");

@@ -104,9 +104,8 @@ static void publish(void)
     rf_watches_published(&watches);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     table = sample_member_table();
     rf_watches_init(&watches, &counters);
     pool = (struct rf_buffer_pool){.size_max = 8 << 20};
@@ -123,9 +122,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rf_http2_protocol.end(&peer);
     rf_watches_fini(&watches);
     rf_buffer_pool_fini(&pool);
@@ -140,9 +138,8 @@ static size_t work_of_a_ping(void)
     return result.work;
 }
 
-static void idle_streams_add_no_work_to_a_read(void **state)
+static void idle_streams_add_no_work_to_a_read(void **)
 {
-    (void)state;
     const size_t alone_size = work_of_a_ping();
     start_watches(WATCHES);
     start_poll_of_2_s();
@@ -150,9 +147,8 @@ static void idle_streams_add_no_work_to_a_read(void **state)
     assert_int_equal(work_of_a_ping(), alone_size);
 }
 
-static void idle_streams_keep_their_deadlines(void **state)
+static void idle_streams_keep_their_deadlines(void **)
 {
-    (void)state;
     start_watches(WATCHES);
     start_poll_of_2_s();
     assert_int_equal(after_ms(1999), 0);
@@ -164,9 +160,8 @@ static void idle_streams_keep_their_deadlines(void **state)
     assert_int_equal(after_ms(RF_STREAM_POLL_MS), WATCHES);
 }
 
-static void idle_watches_learn_of_members_and_of_freshness(void **state)
+static void idle_watches_learn_of_members_and_of_freshness(void **)
 {
-    (void)state;
     start_watches(WATCHES);
     sample_put(table, "web", "new", "h:1", 10, RF_MEMBER_ALIVE);
     publish();
@@ -177,9 +172,8 @@ static void idle_watches_learn_of_members_and_of_freshness(void **state)
 }
 
 /* Each run of a handler authorizes its call again. */
-static void idle_watches_run_after_a_reload(void **state)
+static void idle_watches_run_after_a_reload(void **)
 {
-    (void)state;
     start_watches(WATCHES);
     context.now_ns += RF_S;
     assert_true(rf_http2_protocol.reauthorize(&peer, &context));
@@ -187,9 +181,8 @@ static void idle_watches_run_after_a_reload(void **state)
     assert_int_equal(result.deadline_ns, context.now_ns + RF_STREAM_POLL_MS * RF_MS);
 }
 
-static void idle_streams_end_at_a_reset_and_at_a_stop(void **state)
+static void idle_streams_end_at_a_reset_and_at_a_stop(void **)
 {
-    (void)state;
     start_watches(WATCHES);
     start_poll_of_2_s();
     send_frame(RESET, 0, 3, "\0\0\0\10", 4);
@@ -200,9 +193,8 @@ static void idle_streams_end_at_a_reset_and_at_a_stop(void **state)
     assert_int_equal(pool.size, 0);
 }
 
-static void a_watch_counts_its_whole_stream_but_no_spare_buffer_space(void **state)
+static void a_watch_counts_its_whole_stream_but_no_spare_buffer_space(void **)
 {
-    (void)state;
     start_watches(1);
     assert_uint_in_range(pool.size, 1536, 1700);
     pool.size_max = 256 * 1024;

@@ -32,9 +32,8 @@ static int connect_to(struct rf_dns_tcp *tcp, uint64_t now_ns)
     return client;
 }
 
-static void only_a_whole_query_keeps_a_connection_open(void **state)
+static void only_a_whole_query_keeps_a_connection_open(void **)
 {
-    (void)state;
     static struct rf_publisher publisher;
     static struct rf_dns_counters counters;
     struct rf_dns_source source = {.counters = &counters};

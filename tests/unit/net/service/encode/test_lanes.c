@@ -27,15 +27,13 @@ static void encode_at_once(struct rf_writer *out, const struct rf_body_view *vie
 
 static void encode_after_gate(struct rf_writer *out, const struct rf_body_view *view)
 {
-    (void)pthread_mutex_lock(&gate);
+    pthread_mutex_lock(&gate);
     encode_at_once(out, view);
-    (void)pthread_mutex_unlock(&gate);
+    pthread_mutex_unlock(&gate);
 }
 
-static void ignore(void *context, struct rf_client_state *client_state)
+static void ignore(void *, struct rf_client_state *)
 {
-    (void)context;
-    (void)client_state;
 }
 
 static void await_body(struct rf_encoder_client *client, int fd, struct rf_body_wait *wait)
@@ -50,9 +48,8 @@ static void await_body(struct rf_encoder_client *client, int fd, struct rf_body_
     rf_body_wait_end(wait);
 }
 
-static void a_list_of_all_groups_delays_neither_a_group_nor_the_metrics(void **state)
+static void a_list_of_all_groups_delays_neither_a_group_nor_the_metrics(void **)
 {
-    (void)state;
     static const struct rf_body_format targets = {.encode = encode_after_gate, .is_slow = true};
     static const struct rf_body_format members = {.encode = encode_at_once, .is_slow = true};
     static const struct rf_body_format metrics = {
@@ -72,13 +69,13 @@ static void a_list_of_all_groups_delays_neither_a_group_nor_the_metrics(void **s
 
     struct rf_body_wait slow;
     struct rf_body_wait quick;
-    (void)pthread_mutex_lock(&gate);
+    pthread_mutex_lock(&gate);
     (void)rf_encoder_get(&context, &targets, &all, nullptr, &slow);
     (void)rf_encoder_get(&context, &members, &one, nullptr, &quick);
     await_body(&client, fd, &quick);
     (void)rf_encoder_get(&context, &metrics, &all, nullptr, &quick);
     await_body(&client, fd, &quick);
-    (void)pthread_mutex_unlock(&gate);
+    pthread_mutex_unlock(&gate);
     await_body(&client, fd, &slow);
 
     rf_encoder_remove_client(&client);

@@ -22,15 +22,14 @@ constexpr int MEMBERS = 100;
 static struct rf_member_table *table;
 static struct rf_catalog *catalog;
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
     for (int i = 0; i < GROUPS * MEMBERS; i++) {
         char id[16];
         char group[16];
-        (void)snprintf(id, sizeof(id), "m%d", i % MEMBERS);
-        (void)snprintf(group, sizeof(group), "g%d", i / MEMBERS);
+        snprintf(id, sizeof(id), "m%d", i % MEMBERS);
+        snprintf(group, sizeof(group), "g%d", i / MEMBERS);
         const char *meta = i % MEMBERS == 50 ? "zone=small\n" : "zone=large\n";
         const struct rf_member member = {.id = id,
                                          .group = group,
@@ -43,9 +42,8 @@ static int set_up(void **state)
     return rf_member_table_commit(table, &catalog, nullptr);
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rf_catalog_free(catalog);
     rf_member_table_free(table);
     return 0;
@@ -65,9 +63,8 @@ static int spread(struct rf_balancers *balancers, size_t group, int count)
     return away_count;
 }
 
-static void unused_groups_are_dropped_before_the_memory_is_full(void **state)
+static void unused_groups_are_dropped_before_the_memory_is_full(void **)
 {
-    (void)state;
     struct rf_balancers balancers = {};
     const uint64_t idle_ns = RF_BALANCERS_IDLE_S * RF_S;
     const struct rf_group *used = rf_catalog_group_at(catalog, 0);
@@ -81,9 +78,8 @@ static void unused_groups_are_dropped_before_the_memory_is_full(void **state)
     rf_balancers_fini(&balancers);
 }
 
-static void only_the_least_recently_used_groups_lose_their_counts(void **state)
+static void only_the_least_recently_used_groups_lose_their_counts(void **)
 {
-    (void)state;
     struct rf_balancers balancers = {};
     for (size_t group = 0; group < GROUPS; group++) {
         assert_true(spread(&balancers, group, 100) > 0);
@@ -105,9 +101,8 @@ static struct rf_choice choose(struct rf_balancers *balancers, size_t group, uin
 }
 
 /* The groups take turns, which is the worst case for eviction by the time of the last use. */
-static void a_full_memory_keeps_lookups_cheap_and_still_spreads_a_hot_key(void **state)
+static void a_full_memory_keeps_lookups_cheap_and_still_spreads_a_hot_key(void **)
 {
-    (void)state;
     constexpr int ROUNDS = 200;
     static const char *const zones[] = {"", "large"};
     struct rf_random random = {1};
@@ -133,9 +128,8 @@ static void a_full_memory_keeps_lookups_cheap_and_still_spreads_a_hot_key(void *
     }
 }
 
-static void a_costly_search_for_a_zone_soon_gets_an_index(void **state)
+static void a_costly_search_for_a_zone_soon_gets_an_index(void **)
 {
-    (void)state;
     constexpr int SEARCHED_GROUPS = 20;
     constexpr int LOOKUPS = 100;
     struct rf_balancers balancers = {};
@@ -157,9 +151,8 @@ static void a_costly_search_for_a_zone_soon_gets_an_index(void **state)
     rf_balancers_fini(&balancers);
 }
 
-static void a_group_without_a_balancer_gives_the_same_choices(void **state)
+static void a_group_without_a_balancer_gives_the_same_choices(void **)
 {
-    (void)state;
     static const char *const zones[] = {"", "small", "large", "absent"};
     struct rf_balancers balancers = {};
     struct rf_random random = {1};
@@ -178,9 +171,8 @@ static void a_group_without_a_balancer_gives_the_same_choices(void **state)
     rf_balancers_fini(&balancers);
 }
 
-static void rates_and_shares_hold_at_any_traffic_and_end_with_it(void **state)
+static void rates_and_shares_hold_at_any_traffic_and_end_with_it(void **)
 {
-    (void)state;
     const struct rf_group *group = rf_catalog_group_at(catalog, 0);
     struct rf_sampler sampler = {.hot = rf_hot_keys_new()};
     struct rf_hot_list list;

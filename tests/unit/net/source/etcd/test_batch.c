@@ -113,9 +113,8 @@ static void refuse(size_t index, int code)
     calls[index].callback(calls[index].context, nullptr, &(struct rf_error){code, "refused"});
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     batcher = (struct rf_etcd_batcher){.timeout_ms = TIMEOUT_MS,
                                        .operations_max = RF_ETCD_OPERATIONS_MAX};
     now_ns = rf_clock_ns();
@@ -123,9 +122,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rf_etcd_batcher_fini(&batcher);
     while (calls_count > 0) {
         etcd__txn_request__free_unpacked(calls[--calls_count].request, nullptr);
@@ -133,9 +131,8 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void test_a_conflict_fails_only_its_own_part(void **state)
+static void test_a_conflict_fails_only_its_own_part(void **)
 {
-    (void)state;
     for (uint8_t key = 0; key < 10; key++) {
         revisions[key] = key % 3 == 1 ? 7 : 0;
         add(key, key, 1);
@@ -150,9 +147,8 @@ static void test_a_conflict_fails_only_its_own_part(void **state)
     }
 }
 
-static void test_new_conflicts_do_not_fail_a_repeated_part(void **state)
+static void test_new_conflicts_do_not_fail_a_repeated_part(void **)
 {
-    (void)state;
     revisions[1] = revisions[2] = 7;
     add(0, 0, 1);
     add(1, 1, 1);
@@ -164,9 +160,8 @@ static void test_new_conflicts_do_not_fail_a_repeated_part(void **state)
     assert_int_equal(results[0], 0);
 }
 
-static void test_batches_shrink_to_the_limit_of_etcd(void **state)
+static void test_batches_shrink_to_the_limit_of_etcd(void **)
 {
-    (void)state;
     for (uint8_t key = 0; key < 20; key++) {
         add(key, key, 1);
     }
@@ -185,9 +180,8 @@ static void test_batches_shrink_to_the_limit_of_etcd(void **state)
     assert_int_equal(calls[3].request->n_compare, 10);
 }
 
-static void test_a_batch_has_limits_and_one_part_of_a_subject(void **state)
+static void test_a_batch_has_limits_and_one_part_of_a_subject(void **)
 {
-    (void)state;
     for (uint8_t key = 0; key < 130; key++) {
         add(key, key, 1);
     }
@@ -201,9 +195,8 @@ static void test_a_batch_has_limits_and_one_part_of_a_subject(void **state)
     run(RF_ETCD_BATCH_CALLS_MAX);
 }
 
-static void test_after_a_refusal_each_part_goes_alone(void **state)
+static void test_after_a_refusal_each_part_goes_alone(void **)
 {
-    (void)state;
     add(0, 0, 1);
     add(1, 1, 1);
     run(1);
@@ -215,9 +208,8 @@ static void test_after_a_refusal_each_part_goes_alone(void **state)
     assert_int_equal(results[1], 0);
 }
 
-static void test_a_put_that_may_have_taken_effect_is_not_repeated(void **state)
+static void test_a_put_that_may_have_taken_effect_is_not_repeated(void **)
 {
-    (void)state;
     add(0, 0, 1);
     add(1, 1, 1);
     run(1);
@@ -231,9 +223,8 @@ static void test_a_put_that_may_have_taken_effect_is_not_repeated(void **state)
     assert_memory_equal(results, ((int[]){-ETIMEDOUT, -ETIMEDOUT, -ENOSPC, 0}), 4 * sizeof(int));
 }
 
-static void test_a_call_that_hangs_delays_other_parts_only_briefly(void **state)
+static void test_a_call_that_hangs_delays_other_parts_only_briefly(void **)
 {
-    (void)state;
     for (size_t key = 0; key <= RF_ETCD_BATCH_CALLS_MAX; key++) {
         now_ns = 0;
         add((uint8_t)key, key, 1);

@@ -34,9 +34,8 @@ static void expire(const char *id)
     rf_group_state_release(&saved);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     gaps = (struct rf_etcd_gaps){};
     hold = (struct rf_etcd_hold){.changed = on_changed, .gaps = &gaps};
     now_ns = 1000 * RF_S;
@@ -44,9 +43,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rf_etcd_hold_reset(&hold, &no_keys);
     return 0;
 }
@@ -58,16 +56,14 @@ static enum rf_etcd_hold_state pass(enum rf_etcd_silence silence, uint64_t secon
     return rf_etcd_hold_advance(&hold, now_ns);
 }
 
-static void test_an_expiry_without_silence_is_released_at_once(void **state)
+static void test_an_expiry_without_silence_is_released_at_once(void **)
 {
-    (void)state;
     assert_int_equal(rf_etcd_hold_advance(&hold, now_ns), RF_ETCD_UNJUDGED);
     assert_int_equal(pass(RF_ETCD_NOT_SILENT, 0), RF_ETCD_RELEASED);
 }
 
-static void test_a_hold_ends_after_one_wait_without_silence_in_total(void **state)
+static void test_a_hold_ends_after_one_wait_without_silence_in_total(void **)
 {
-    (void)state;
     for (int i = 0; i < TTL_S; i++) {
         assert_int_equal(pass(RF_ETCD_SILENT, 60), RF_ETCD_HELD);
         assert_int_equal(pass(RF_ETCD_NOT_SILENT, 1),
@@ -75,16 +71,14 @@ static void test_a_hold_ends_after_one_wait_without_silence_in_total(void **stat
     }
 }
 
-static void test_a_hold_has_a_limit(void **state)
+static void test_a_hold_has_a_limit(void **)
 {
-    (void)state;
     assert_int_equal(pass(RF_ETCD_SILENT, RF_LEASE_HOLD_S_MAX - 1), RF_ETCD_HELD);
     assert_int_equal(pass(RF_ETCD_SILENT, 1), RF_ETCD_RELEASED);
 }
 
-static void test_a_pause_or_another_silent_expiry_restarts_the_wait(void **state)
+static void test_a_pause_or_another_silent_expiry_restarts_the_wait(void **)
 {
-    (void)state;
     (void)pass(RF_ETCD_SILENT, 1);
     (void)pass(RF_ETCD_NOT_SILENT, TTL_S - 1);
     expire("b");
@@ -95,9 +89,8 @@ static void test_a_pause_or_another_silent_expiry_restarts_the_wait(void **state
     assert_int_equal(pass(RF_ETCD_NOT_SILENT, 1), RF_ETCD_RELEASED);
 }
 
-static void test_a_failing_sample_holds_for_one_wait(void **state)
+static void test_a_failing_sample_holds_for_one_wait(void **)
 {
-    (void)state;
     assert_int_equal(pass(RF_ETCD_SILENCE_UNKNOWN, TTL_S - 1), RF_ETCD_HELD);
     expire("b");
     assert_int_equal(pass(RF_ETCD_SILENCE_UNKNOWN, 1), RF_ETCD_RELEASED);

@@ -83,16 +83,14 @@ static bool publish(void *context, const struct rf_source_group *report)
     return true;
 }
 
-static uint64_t highest_token(void *context, const char *group)
+static uint64_t highest_token(void *context, const char *)
 {
-    (void)group;
     return ((struct registry *)context)->highest_token;
 }
 
-static void on_changed(void *context, const struct rf_etcd_entry *before,
+static void on_changed(void *, const struct rf_etcd_entry *before,
                        const struct rf_etcd_entry *after)
 {
-    (void)context;
     assert_ptr_not_equal(before, after);
 }
 
@@ -101,10 +99,8 @@ static int on_committed(void *context, const struct rf_etcd_group *group, int64_
     return rf_etcd_seals_update(((struct registry *)context)->seals, group, revision);
 }
 
-static void on_skipped(void *context, struct rf_slice key, const char *reason)
+static void on_skipped(void *, struct rf_slice, const char *reason)
 {
-    (void)context;
-    (void)key;
     if (reason != nullptr) {
         fail_msg("%s", reason);
     }
@@ -126,9 +122,8 @@ static void start(struct registry *registry, size_t size_max)
     };
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     head = 1;
     sealed_count = 0;
     now = (struct rf_etcd_time){RF_S, 1000};
@@ -251,9 +246,8 @@ static void settle(void)
     assert_int_not_equal(registries[0].token, 0);
 }
 
-static void test_a_change_waits_for_its_seal(void **state)
+static void test_a_change_waits_for_its_seal(void **)
 {
-    (void)state;
     struct registry *registry = &registries[0];
     toggle(0);
     turn(registry, 1);
@@ -268,9 +262,8 @@ static void test_a_change_waits_for_its_seal(void **state)
     assert_true(rf_etcd_seals_is_published(registry->seals, "web", 2));
 }
 
-static void test_only_the_changed_member_is_reported(void **state)
+static void test_only_the_changed_member_is_reported(void **)
 {
-    (void)state;
     for (int i = 0; i < 2 * MEMBERS - 1; i++) {
         toggle(i % MEMBERS);
         settle();
@@ -278,9 +271,8 @@ static void test_only_the_changed_member_is_reported(void **state)
     }
 }
 
-static void test_no_seal_is_starved_by_changes_that_overtake_each(void **state)
+static void test_no_seal_is_starved_by_changes_that_overtake_each(void **)
 {
-    (void)state;
     toggle(0);
     settle();
     for (int round = 0; round < 10; round++) {
@@ -302,9 +294,8 @@ static void test_no_seal_is_starved_by_changes_that_overtake_each(void **state)
     }
 }
 
-static void test_without_a_seal_a_change_has_no_token_and_is_not_undone(void **state)
+static void test_without_a_seal_a_change_has_no_token_and_is_not_undone(void **)
 {
-    (void)state;
     struct registry *registry = &registries[0];
     toggle(0);
     settle();
@@ -325,15 +316,13 @@ static void test_without_a_seal_a_change_has_no_token_and_is_not_undone(void **s
     settle();
 }
 
-static void count_group(void *count, const char *group)
+static void count_group(void *count, const char *)
 {
-    (void)group;
     ++*(int *)count;
 }
 
-static void test_a_departed_member_is_listed_for_a_minute(void **state)
+static void test_a_departed_member_is_listed_for_a_minute(void **)
 {
-    (void)state;
     struct registry *registry = &registries[0];
     toggle(0);
     toggle(1);
@@ -355,9 +344,8 @@ static void test_a_departed_member_is_listed_for_a_minute(void **state)
     assert_int_equal(count, 0);
 }
 
-static void test_a_token_rises_although_the_clock_has_gone_back(void **state)
+static void test_a_token_rises_although_the_clock_has_gone_back(void **)
 {
-    (void)state;
     toggle(0);
     settle();
     const int64_t snapshot = head;
@@ -373,9 +361,8 @@ static void test_a_token_rises_although_the_clock_has_gone_back(void **state)
     assert_true(registries[0].token > token);
 }
 
-static void test_the_store_has_a_limit(void **state)
+static void test_the_store_has_a_limit(void **)
 {
-    (void)state;
     start(&registries[0], 2048);
     toggle(0);
     assert_int_equal(list(&registries[0]), 0);

@@ -57,9 +57,8 @@ static struct rig {
     char skipped[512];
 } rig;
 
-static bool rig_put(struct rf_kubernetes_context *context, const struct rf_source_group *report)
+static bool rig_put(struct rf_kubernetes_context *, const struct rf_source_group *report)
 {
-    (void)context;
     if (rig.failing_puts > 0) {
         rig.failing_puts--;
         return false;
@@ -81,7 +80,7 @@ static bool rig_put(struct rf_kubernetes_context *context, const struct rf_sourc
     for (size_t i = 0; i < rf_tree_count(group->members); i++) {
         const struct rf_member *member = rf_tree_at(group->members, i);
         char weight[16];
-        (void)snprintf(weight, sizeof(weight), "%u", member->weight);
+        snprintf(weight, sizeof(weight), "%u", member->weight);
         at += sprintf(at, "%s%s%s%s%s%s%s", i > 0 ? " " : "", member->id,
                       member->state == RF_MEMBER_DRAINING ? ":draining" : "",
                       member->state == RF_MEMBER_LEAVING ? ":leaving" : "",
@@ -90,29 +89,26 @@ static bool rig_put(struct rf_kubernetes_context *context, const struct rf_sourc
     }
     if (rf_tree_count(group->members) > 0) {
         const struct rf_member *first = rf_tree_at(group->members, 0);
-        (void)snprintf(rig.first, sizeof(rig.first), "%s %s %s", first->addr,
-                       first->placement != nullptr ? first->placement : "-",
-                       first->meta != nullptr ? first->meta : "-");
+        snprintf(rig.first, sizeof(rig.first), "%s %s %s", first->addr,
+                 first->placement != nullptr ? first->placement : "-",
+                 first->meta != nullptr ? first->meta : "-");
     }
     return true;
 }
 
-static const struct rf_group_state *rig_find(struct rf_kubernetes_context *context,
-                                             const char *group)
+static const struct rf_group_state *rig_find(struct rf_kubernetes_context *, const char *group)
 {
-    (void)context;
     const struct rig_group *known = rf_map_find(&rig.groups, group, nullptr);
     return known != nullptr ? &known->state : nullptr;
 }
 
-static void rig_skip(struct rf_kubernetes_context *context, const char *object, const char *reason)
+static void rig_skip(struct rf_kubernetes_context *, const char *object, const char *reason)
 {
-    (void)context;
     if (reason == nullptr) {
         return;
     }
     rig.skips_count++;
-    (void)snprintf(rig.skipped, sizeof(rig.skipped), "%s: %s", object, reason);
+    snprintf(rig.skipped, sizeof(rig.skipped), "%s: %s", object, reason);
 }
 
 static inline void rig_fini(void)

@@ -7,17 +7,15 @@
 #define BOTH HTTP "," PORT("metrics", 9100)
 #define TERMINATING "'serving':true,'terminating':true"
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_init("ns");
     list_and_watch(PAGE(1, "", ""));
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     assert_false(rf_reflector_is_cancelled(rig.reflector, DATA));
     rig_fini();
     return 0;
@@ -31,18 +29,16 @@ static int tear_down(void **state)
     assert_string_equal(rig.web, expected)
 #define LABELLED(labels, endpoints) SLICE_OF("s", 2, WEB "," labels, "IPv4", HTTP, endpoints)
 
-static void test_a_group_is_all_its_slices_and_is_claimed_without_pods(void **state)
+static void test_a_group_is_all_its_slices_and_is_claimed_without_pods(void **)
 {
-    (void)state;
     PUT(SLICE_OF("s", 2, WEB, "IPv4", "", ""), "");
     PUT(SLICE("s", 3, POD("b")), "b");
     PUT(SLICE("t", 4, POD("c") "," POD("a")), "a b c");
     assert_int_equal(rig.skips_count, 0);
 }
 
-static void test_only_the_pods_of_a_changed_slice_are_reported(void **state)
+static void test_only_the_pods_of_a_changed_slice_are_reported(void **)
 {
-    (void)state;
     PUT(SLICE("s", 2, POD_WITH("a", TERMINATING) "," POD_WITH("b", TERMINATING)),
         "a:leaving b:leaving");
     PUT(SLICE("t", 3, POD("c")), "a:draining b:draining c"); /* the first ready pod changes all */
@@ -51,9 +47,8 @@ static void test_only_the_pods_of_a_changed_slice_are_reported(void **state)
     PUT(SLICE("t", 5, ""), "a:leaving b:leaving");
 }
 
-static void test_conditions(void **state)
+static void test_conditions(void **)
 {
-    (void)state;
     PUT(SLICE("s", 2, POD_WITH("a", "'ready':true,'serving':false")), "a:unready");
     PUT(SLICE("s", 3, POD_WITH("a", "'ready':false,'serving':true")), "a");
     PUT(SLICE("s", 4, POD_WITH("a", "'ready':false")), "a:unready");
@@ -64,9 +59,8 @@ static void test_conditions(void **state)
     PUT(SLICE("s", 8, ""), "");
 }
 
-static void test_unready_pods_can_keep_their_keys(void **state)
+static void test_unready_pods_can_keep_their_keys(void **)
 {
-    (void)state;
     PUT(LABELLED("'regfast/keep-unready':'true'",
                  POD_WITH("a", "'serving':false") "," POD_WITH("b", TERMINATING)),
         "a b:leaving");
@@ -77,9 +71,8 @@ static void test_unready_pods_can_keep_their_keys(void **state)
     assert_has(rig.skipped, "ns/s: the label 'regfast/keep_unready' is ignored");
 }
 
-static void test_weight_placement_and_metadata(void **state)
+static void test_weight_placement_and_metadata(void **)
 {
-    (void)state;
     PUT(LABELLED("'regfast/weight':'2','regfast/placement':'haproxy_3.0-sdbm-avalanche'",
                  "{'addresses':['10.0.0.7'],'zone':'z','nodeName':'n'}"),
         "10.0.0.7:80*2");
@@ -89,9 +82,8 @@ static void test_weight_placement_and_metadata(void **state)
     assert_has(rig.skipped, "regfast/weight");
 }
 
-static void test_the_port(void **state)
+static void test_the_port(void **)
 {
-    (void)state;
     PUT(SLICE_OF("s", 2, WEB, "IPv4", PORT("", 81), POD("a")), "a");
     assert_has(rig.first, ":81 ");
     PUT(SLICE_OF("s", 3, WEB, "IPv4", PORT("grpc", 82) "," HTTP, POD("a")), "a");
@@ -130,9 +122,8 @@ static void end_hold(void)
     pass_ms(RF_KUBERNETES_HOLD_MS);
 }
 
-static void test_a_slice_with_one_of_several_ports_is_left_out(void **state)
+static void test_a_slice_with_one_of_several_ports_is_left_out(void **)
 {
-    (void)state;
     CHANGE("ADDED", SERVICE(WEB, "'ports':[" BOTH "]"), "");
     PUT(SLICE_OF("s", 2, OF_SERVICE, "IPv4", BOTH, POD("a")), "a");
     PUT(SLICE_OF("t", 3, OF_SERVICE, "IPv4", HTTP, POD("b")), "a b");
@@ -144,9 +135,8 @@ static void test_a_slice_with_one_of_several_ports_is_left_out(void **state)
     CHANGE("MODIFIED", SERVICE(WEB, "'ports':[" METRICS "]"), "a b c");
 }
 
-static void test_a_second_port_of_the_service_moves_no_key(void **state)
+static void test_a_second_port_of_the_service_moves_no_key(void **)
 {
-    (void)state;
     CHANGE("ADDED", SERVICE(WEB, "'ports':[" PORT("", 80) "]"), "");
     PUT(SLICE_OF("s", 2, OF_SERVICE, "IPv4", PORT("", 80), POD("a")), "a");
     CHANGE("MODIFIED", SERVICE(WEB, "'ports':[" BOTH "]"), "a");
@@ -156,9 +146,8 @@ static void test_a_second_port_of_the_service_moves_no_key(void **state)
     assert_string_equal(rig.web, "a");
 }
 
-static void test_the_slices_that_an_external_name_leaves_behind_are_left_out(void **state)
+static void test_the_slices_that_an_external_name_leaves_behind_are_left_out(void **)
 {
-    (void)state;
     PUT(SLICE_OF("s", 2, OF_SERVICE, "IPv4", HTTP, POD("a")), "");
     CHANGE("ADDED", SERVICE(WEB, "'ports':[" HTTP "]"), "a");
     end_hold();
@@ -173,9 +162,8 @@ static void test_the_slices_that_an_external_name_leaves_behind_are_left_out(voi
     CHANGE("ADDED", SERVICE(WEB, "'ports':[" HTTP "]"), "a");
 }
 
-static void test_one_family(void **state)
+static void test_one_family(void **)
 {
-    (void)state;
     rig.context.is_ipv6 = true;
     PUT(SLICE("four", 2, POD("a")), "");
     assert_int_equal(rig.skips_count, 0);
@@ -186,17 +174,15 @@ static void test_one_family(void **state)
     assert_string_equal(rig.first, "[fd00::1]:80 - -");
 }
 
-static void test_of_duplicates_the_newest_wins(void **state)
+static void test_of_duplicates_the_newest_wins(void **)
 {
-    (void)state;
     PUT(SLICE("s", 9, POD("a")), "a");
     PUT(SLICE("t", 10, POD_WITH("a", TERMINATING)), "a:leaving");
     PUT(SLICE("s", 11, POD("a")), "a");
 }
 
-static void test_a_pod_of_two_services_keeps_one_weight(void **state)
+static void test_a_pod_of_two_services_keeps_one_weight(void **)
 {
-    (void)state;
 #define OF(service, version, weight)                                                           \
     SLICE_OF(service, version,                                                                 \
              WEB ",'kubernetes.io/service-name':'" service "','regfast/weight':'" #weight "'", \
@@ -206,9 +192,8 @@ static void test_a_pod_of_two_services_keeps_one_weight(void **state)
     PUT(OF("large", 4, 20), "a*20 large*20 small*10");
 }
 
-static void test_the_hold_lasts_from_the_last_change_of_ports(void **state)
+static void test_the_hold_lasts_from_the_last_change_of_ports(void **)
 {
-    (void)state;
     PUT(SLICE("s", 2, POD("a") "," POD("b")), "a b");
     PUT(SLICE("t", 3, POD("c")), "a b c");
     PUT(SLICE_OF("s", 4, WEB, "IPv4", BOTH, POD("c")), "a b c");
@@ -221,34 +206,30 @@ static void test_the_hold_lasts_from_the_last_change_of_ports(void **state)
     assert_string_equal(rig.web, "a c");
 }
 
-static void test_the_order_of_ports_is_no_change(void **state)
+static void test_the_order_of_ports_is_no_change(void **)
 {
-    (void)state;
     PUT(SLICE_OF("s", 2, WEB, "IPv4", BOTH, POD("a") "," POD("b")), "a b");
     PUT(SLICE_OF("s", 3, WEB, "IPv4", PORT("metrics", 9100) "," HTTP, POD("a")), "a");
 }
 
-static void test_a_pod_that_ends_during_a_hold_does_not_return(void **state)
+static void test_a_pod_that_ends_during_a_hold_does_not_return(void **)
 {
-    (void)state;
     PUT(SLICE("s", 2, POD("a") "," POD("b")), "a b");
     DELETE(SLICE("s", 3, ""), "a b");
     PUT(SLICE("t", 4, POD_WITH("a", TERMINATING)), "a:draining b");
     PUT(SLICE("t", 5, ""), "b");
 }
 
-static void test_a_changed_label_ends_the_claim_after_the_hold(void **state)
+static void test_a_changed_label_ends_the_claim_after_the_hold(void **)
 {
-    (void)state;
     PUT(SLICE("s", 2, POD("a")), "a");
     PUT(SLICE_OF("s", 3, "'regfast/group':'api'", "IPv4", HTTP, POD("a")), "a");
     pass_ms(RF_KUBERNETES_HOLD_MS);
     assert_string_equal(rig.web, "-");
 }
 
-static void test_a_malformed_slice_leaves_its_last_version(void **state)
+static void test_a_malformed_slice_leaves_its_last_version(void **)
 {
-    (void)state;
     PUT(SLICE("s", 2, POD("a")), "a");
     PUT(SLICE("s", x, ""), "a");
     PUT(SLICE_OF("s", 3, "'regfast/group':''", "IPv4", HTTP, ""), "a");
@@ -264,17 +245,15 @@ static void test_a_malformed_slice_leaves_its_last_version(void **state)
     assert_string_equal(rig.web, "a");
 }
 
-static void test_a_malformed_endpoint_is_left_out(void **state)
+static void test_a_malformed_endpoint_is_left_out(void **)
 {
-    (void)state;
     PUT(SLICE("s", 2, "7,{'addresses':[]},{'addresses':['fd00::1']},{'addresses':['x']}," POD("a")),
         "a");
     assert_int_equal(rig.skips_count, 1);
 }
 
-static void test_an_annotation_may_contain_any_character(void **state)
+static void test_an_annotation_may_contain_any_character(void **)
 {
-    (void)state;
     PUT(LABELLED("'x':'y'},'annotations':{'note':'\\u0000'", POD("a")), "a");
     PUT(SLICE("s", 3, POD("a\\u0000b")), "10.0.0.1:80");
 }

@@ -116,9 +116,8 @@ static void check_error(FILE *file)
     assert_string_equal(rig.web, "a");
 }
 
-static void test_every_recording(void **state)
+static void test_every_recording(void **)
 {
-    (void)state;
     json_t *expected = json_load_file(DIRECTORY "expected.json", 0, nullptr);
     glob_t found;
     assert_int_equal(glob(DIRECTORY "*.tsv", 0, nullptr, &found), 0);

@@ -8,23 +8,20 @@
 #define GONE EVENT("ERROR", "{'kind':'Status','reason':'Expired','code':410}")
 #define ONE_POD PAGE(5, "", SLICE("s", 5, POD("a")))
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     rig_init("ns");
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     rig_fini();
     return 0;
 }
 
-static void test_a_list_applies_when_it_is_complete(void **state)
+static void test_a_list_applies_when_it_is_complete(void **)
 {
-    (void)state;
     const uint64_t began_ns = rig.now_ns;
     answer(DATA, PAGE(7, ",'continue':'a&'", SLICE("s", 2, POD("a"))));
     assert_string_equal(rig.request.path, "/apis/discovery.k8s.io/v1/namespaces/ns/endpointslices"
@@ -40,9 +37,8 @@ static void test_a_list_applies_when_it_is_complete(void **state)
     assert_int_equal(rig.request.timeout_ms, 35000);
 }
 
-static void test_a_list_that_fails_half_way_changes_nothing(void **state)
+static void test_a_list_that_fails_half_way_changes_nothing(void **)
 {
-    (void)state;
     list_and_watch(ONE_POD);
     end(DATA, 200, "reset");
     answer(DATA, PAGE(7, ",'continue':'a'", SLICE("t", 6, POD("b"))));
@@ -55,9 +51,8 @@ static void test_a_list_that_fails_half_way_changes_nothing(void **state)
     assert_string_equal(rig.web, "a");
 }
 
-static void test_a_list_removes_what_the_watch_has_missed(void **state)
+static void test_a_list_removes_what_the_watch_has_missed(void **)
 {
-    (void)state;
     list_and_watch(ONE_POD);
     receive(DATA, GONE);
     end(DATA, 200, nullptr);
@@ -68,9 +63,8 @@ static void test_a_list_removes_what_the_watch_has_missed(void **state)
     assert_string_equal(rig.web, "-");
 }
 
-static void test_a_hold_does_not_end_without_a_watch(void **state)
+static void test_a_hold_does_not_end_without_a_watch(void **)
 {
-    (void)state;
     list_and_watch(ONE_POD);
     receive(DATA, EVENT("DELETED", SLICE("s", 6, "")));
     end(DATA, 200, "reset");
@@ -78,9 +72,8 @@ static void test_a_hold_does_not_end_without_a_watch(void **state)
     assert_string_equal(rig.web, "a");
 }
 
-static void test_a_watch_resumes_from_its_bookmark_but_not_at_once(void **state)
+static void test_a_watch_resumes_from_its_bookmark_but_not_at_once(void **)
 {
-    (void)state;
     list_and_watch(ONE_POD);
     const uint64_t began_ns = rig.now_ns;
     receive(DATA, EVENT("BOOKMARK", "{'metadata':{'resourceVersion':'77'}}"));
@@ -90,9 +83,8 @@ static void test_a_watch_resumes_from_its_bookmark_but_not_at_once(void **state)
 }
 
 /* With a frozen etcd, watches still end cleanly, and a list from the cache would succeed. */
-static void test_only_a_probe_confirms(void **state)
+static void test_only_a_probe_confirms(void **)
 {
-    (void)state;
     list_and_watch(ONE_POD);
     const uint64_t listed_ns = rig.now_ns;
     assert_string_equal(begin(PROBE), "limit=1");
@@ -109,9 +101,8 @@ static void test_only_a_probe_confirms(void **state)
     assert_string_equal(rig.web, "a");
 }
 
-static void test_a_probe_does_not_confirm_for_a_broken_watch(void **state)
+static void test_a_probe_does_not_confirm_for_a_broken_watch(void **)
 {
-    (void)state;
     list_and_watch(ONE_POD);
     const uint64_t listed_ns = rig.now_ns;
     (void)begin(PROBE);
@@ -121,9 +112,8 @@ static void test_a_probe_does_not_confirm_for_a_broken_watch(void **state)
     assert_int_equal(status().confirmed_ns, listed_ns);
 }
 
-static void test_an_open_watch_outlives_its_token(void **state)
+static void test_an_open_watch_outlives_its_token(void **)
 {
-    (void)state;
     list_and_watch(ONE_POD);
     (void)begin(PROBE);
     end(PROBE, 401, nullptr);
@@ -133,9 +123,8 @@ static void test_an_open_watch_outlives_its_token(void **state)
 }
 
 /* A watch from a version in the future is silent. */
-static void test_a_version_that_falls_causes_a_list(void **state)
+static void test_a_version_that_falls_causes_a_list(void **)
 {
-    (void)state;
     list_and_watch(ONE_POD);
     (void)begin(PROBE);
     receive(DATA, EVENT("ADDED", SLICE("t", 6, POD("b"))));
@@ -151,9 +140,8 @@ static void test_a_version_that_falls_causes_a_list(void **state)
     assert_string_equal(begin(DATA), WATCH_FROM "3");
 }
 
-static void test_no_status_is_fatal_and_retries_back_off(void **state)
+static void test_no_status_is_fatal_and_retries_back_off(void **)
 {
-    (void)state;
     list_and_watch(ONE_POD);
     uint64_t limit_ms = 200;
     for (int code = 201; code < 600; code++) {
@@ -170,9 +158,8 @@ static void test_no_status_is_fatal_and_retries_back_off(void **state)
     assert_null(status().failure);
 }
 
-static void test_lists_that_succeed_do_not_reset_the_backoff(void **state)
+static void test_lists_that_succeed_do_not_reset_the_backoff(void **)
 {
-    (void)state;
     for (int i = 0; i < 10; i++) {
         list_and_watch(ONE_POD);
         receive(DATA, GONE);
@@ -182,9 +169,8 @@ static void test_lists_that_succeed_do_not_reset_the_backoff(void **state)
     assert_has(status().failure, "status 410");
 }
 
-static void test_another_answer_is_no_empty_list(void **state)
+static void test_another_answer_is_no_empty_list(void **)
 {
-    (void)state;
     static const char *const answers[] = {
         "",
         "{}",
@@ -201,9 +187,8 @@ static void test_another_answer_is_no_empty_list(void **state)
     }
 }
 
-static void test_a_broken_event_causes_a_list(void **state)
+static void test_a_broken_event_causes_a_list(void **)
 {
-    (void)state;
     static const char *const events[] = {"text\n", "{}\n", EVENT("RENAMED", "{}"), "{'type':"};
     for (size_t i = 0; i < sizeof(events) / sizeof(events[0]); i++) {
         list_and_watch(ONE_POD);
@@ -225,9 +210,8 @@ static size_t bytes_until_cancelled(void)
     return size - sizeof(spaces);
 }
 
-static void test_messages_and_memory_are_bounded(void **state)
+static void test_messages_and_memory_are_bounded(void **)
 {
-    (void)state;
     list_and_watch(ONE_POD);
     assert_int_equal(bytes_until_cancelled(), RF_REFLECTOR_EVENT_SIZE_MAX);
     (void)begin(DATA);
@@ -241,18 +225,16 @@ static void test_messages_and_memory_are_bounded(void **state)
     assert_string_equal(rig.web, "a");
 }
 
-static void test_a_list_has_an_end(void **state)
+static void test_a_list_has_an_end(void **)
 {
-    (void)state;
     for (int i = 0; i < 20000 && status().failure == nullptr; i++) {
         answer(DATA, PAGE(7, ",'continue':'a'", ""));
     }
     assert_has(status().failure, "pages");
 }
 
-static void test_a_put_that_fails_is_repeated(void **state)
+static void test_a_put_that_fails_is_repeated(void **)
 {
-    (void)state;
     rig.failing_puts = 1;
     answer(DATA, ONE_POD);
     assert_false(status().has_listed);

@@ -4,9 +4,8 @@
 
 #define SECOND SLICE("t", 6, POD("b"))
 
-static void test_it_recovers_from_each_failed_allocation(void **state)
+static void test_it_recovers_from_each_failed_allocation(void **)
 {
-    (void)state;
     for (size_t number = 1, left = 0; left == 0; number++) {
         rig_init("ns");
         failing_alloc_in = number;

@@ -38,9 +38,8 @@ static struct rf_error err;
 
 static uint64_t skews_us[REGISTRIES_COUNT]; /* how far each wall clock is ahead */
 
-static bool has_token(void *wanted, const char *token, const char *group)
+static bool has_token(void *wanted, const char *token, const char *)
 {
-    (void)group;
     return strcmp(wanted, token) == 0;
 }
 
@@ -169,18 +168,16 @@ static struct etcd_lease *etcd_lease(int64_t id)
     return &etcd.leases[id - RF_ETCD_LEASE_ID(0)];
 }
 
-static void on_changed(void *context, const struct rf_etcd_entry *before,
+static void on_changed(void *, const struct rf_etcd_entry *before,
                        const struct rf_etcd_entry *after)
 {
-    (void)context;
     for (int at = 0; at < running_count; at++) {
         rf_etcd_table_note(&etcd.tables[at], before, after);
     }
 }
 
-static int on_committed(void *context, const struct rf_etcd_group *group, int64_t revision)
+static int on_committed(void *, const struct rf_etcd_group *group, int64_t revision)
 {
-    (void)context;
     return rf_etcd_seals_update(etcd.seals, group, revision);
 }
 
@@ -192,9 +189,8 @@ static void on_skipped(void *context, struct rf_slice key, const char *reason)
     }
 }
 
-static bool on_published(void *context, const struct rf_source_group *group)
+static bool on_published(void *, const struct rf_source_group *group)
 {
-    (void)context;
     return rf_group_state_apply(&etcd.published, group, RF_MEMBER_ETCD);
 }
 
@@ -384,9 +380,8 @@ static void etcd_report(int at, const struct rf_lease *lease,
     rf_etcd_table_report(&etcd.tables[at], lease, result);
 }
 
-static struct rf_member etcd_find(int at, const char *id)
+static struct rf_member etcd_find(int, const char *id)
 {
-    (void)at;
     RF_TREE_EACH(struct rf_member, member, etcd.published.members) {
         if (strcmp(member->id, id) == 0) {
             return *member;

@@ -365,26 +365,26 @@ static void note_check(void *is_checking, const struct rf_lease *lease,
 static void describe(FILE *out, struct rf_member member)
 {
     if (member.id == nullptr) {
-        (void)fputs("absent", out);
+        fputs("absent", out);
         return;
     }
     const bool is_revoked = rf_text_is_equal(member.output, RF_LEASE_REVOKED_TEXT);
-    (void)fprintf(out, "%" PRIu64 " %s", member.instance,
-                  is_revoked ? "revoked" : rf_member_reason_name(member.reason));
+    fprintf(out, "%" PRIu64 " %s", member.instance,
+            is_revoked ? "revoked" : rf_member_reason_name(member.reason));
     assert_int_equal(member.state == RF_MEMBER_LEFT, member.reason == RF_REASON_STOPPED);
     assert_int_equal(member.state == RF_MEMBER_FAILED,
                      member.reason == RF_REASON_CRASHED || member.reason == RF_REASON_EXPIRED);
     if (member.is_unhealthy) {
-        (void)fprintf(out, " %s", rf_failure_name(member.failure));
+        fprintf(out, " %s", rf_failure_name(member.failure));
     }
     if (member.has_weight) {
-        (void)fprintf(out, " weight=%" PRIu32, member.weight);
+        fprintf(out, " weight=%" PRIu32, member.weight);
     }
     for (int at = 0, count = 0; at < running_count; at++) {
         bool is_checking = false;
         store->visit_checks(at, note_check, &is_checking);
         if (is_checking) {
-            (void)fprintf(out, "%s%s", count++ == 0 ? " by " : "", names[at]);
+            fprintf(out, "%s%s", count++ == 0 ? " by " : "", names[at]);
         }
     }
 }
@@ -403,7 +403,7 @@ static void run_scenario(void **state)
         for (int at = 0; at < running_count; at++) {
             char actual[256];
             FILE *out = RF_MUST(fmemopen(actual, sizeof(actual), "w"));
-            (void)fputs(answer, out);
+            fputs(answer, out);
             describe(out, store->find(at, request.lease.member.id));
             (void)fclose(out);
             if (strcmp(actual, expected) != 0) {
@@ -432,9 +432,8 @@ static void put_embedded(struct step step)
     assert_string_equal(perform(&step, &request), "");
 }
 
-static void a_reconnection_shares_the_listed_lease_at_every_registry(void **state)
+static void a_reconnection_shares_the_listed_lease_at_every_registry(void **)
 {
-    (void)state;
     put_embedded((struct step){.sequence = 1});
     const struct rf_lease *first[REGISTRIES_COUNT];
     for (int at = 0; at < REGISTRIES_COUNT; at++) {
@@ -459,9 +458,8 @@ static void a_reconnection_shares_the_listed_lease_at_every_registry(void **stat
 
 /* ---- plans that have no counterpart among embedded leases ---- */
 
-static void a_key_that_a_service_wrote_is_never_changed(void **state)
+static void a_key_that_a_service_wrote_is_never_changed(void **)
 {
-    (void)state;
     const struct rf_lease_request request = request_of(&(struct step){});
     struct rf_etcd_plan plan = new_plan("web", "a");
     rf_etcd_plan_set(&plan, RF_ETCD_MEMBER, &(union rf_etcd_value){.lease = request.lease}, 0);
@@ -474,9 +472,8 @@ static void a_key_that_a_service_wrote_is_never_changed(void **state)
     assert_false(rf_etcd_plan_writes(&plan));
 }
 
-static void a_renewal_replaces_a_lost_etcd_lease_and_compares_its_keys(void **state)
+static void a_renewal_replaces_a_lost_etcd_lease_and_compares_its_keys(void **)
 {
-    (void)state;
     const struct rf_lease_request request = request_of(&(struct step){.instance = 1});
     assert_int_equal(etcd_write(A, &request, &(bool){false}), 0);
     struct rf_etcd_plan plan = new_plan("web", "a");
@@ -488,9 +485,8 @@ static void a_renewal_replaces_a_lost_etcd_lease_and_compares_its_keys(void **st
     assert_false(plan.needs_admission);
 }
 
-static void a_pending_revocation_follows_an_instance_that_becomes_the_standby(void **state)
+static void a_pending_revocation_follows_an_instance_that_becomes_the_standby(void **)
 {
-    (void)state;
     struct rf_lease_request request = request_of(&(struct step){.instance = 1, .token = "t"});
     assert_int_equal(etcd_write(A, &request, &(bool){false}), 0);
     etcd_settle();
@@ -502,9 +498,8 @@ static void a_pending_revocation_follows_an_instance_that_becomes_the_standby(vo
     assert_null(rf_etcd_store_find(etcd.keys, RF_ETCD_STANDBY, "web", "a"));
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     now = (struct rf_lease_time){38900 * RF_MS, 38900 * RF_MS / 1000};
     running_count = REGISTRIES_COUNT;
     store->open();
@@ -512,9 +507,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     store->close();
     return 0;
 }

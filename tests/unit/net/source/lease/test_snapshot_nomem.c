@@ -145,11 +145,10 @@ static void write_file(const uint8_t *bytes, size_t size)
     assert_int_equal(close(fd), 0);
 }
 
-static int set_up(void **state)
+static int set_up(void **)
 {
-    (void)state;
     /* Closing does not wait for a slow disk. */
-    (void)snprintf(directory, sizeof(directory), "/dev/shm/regfast-test-XXXXXX");
+    snprintf(directory, sizeof(directory), "/dev/shm/regfast-test-XXXXXX");
     assert_non_null(mkdtemp(directory));
     dir_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, nullptr), 0);
@@ -164,9 +163,8 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static int tear_down(void **)
 {
-    (void)state;
     close_registry(&writer);
     for (size_t i = 0; i < READERS_COUNT; i++) {
         close_registry(&readers[i]);
@@ -220,9 +218,8 @@ static size_t append_steps(uint8_t bytes[FILE_SIZE_MAX], size_t ends[STEPS_COUNT
     return ends[STEPS_COUNT - 1];
 }
 
-static void a_cut_or_damaged_file_gives_the_last_batch_before_that_place(void **state)
+static void a_cut_or_damaged_file_gives_the_last_batch_before_that_place(void **)
 {
-    (void)state;
     uint8_t bytes[FILE_SIZE_MAX];
     size_t ends[STEPS_COUNT];
     const size_t size = append_steps(bytes, ends);
@@ -245,9 +242,8 @@ static void a_cut_or_damaged_file_gives_the_last_batch_before_that_place(void **
     }
 }
 
-static void a_start_without_memory_fails_or_restores_everything(void **state)
+static void a_start_without_memory_fails_or_restores_everything(void **)
 {
-    (void)state;
     uint8_t bytes[FILE_SIZE_MAX];
     size_t ends[STEPS_COUNT];
     (void)append_steps(bytes, ends);
@@ -270,9 +266,8 @@ static void a_start_without_memory_fails_or_restores_everything(void **state)
     assert_true(failing > 10);
 }
 
-static void changes_that_cannot_be_queued_replace_the_file(void **state)
+static void changes_that_cannot_be_queued_replace_the_file(void **)
 {
-    (void)state;
     uint32_t failing = 1;
     for (bool has_failed = true; has_failed; failing++) {
         const ino_t before = file_status().st_ino;
@@ -284,9 +279,8 @@ static void changes_that_cannot_be_queued_replace_the_file(void **state)
     assert_true(failing > 3);
 }
 
-static void the_queue_is_bounded_while_the_file_waits(void **state)
+static void the_queue_is_bounded_while_the_file_waits(void **)
 {
-    (void)state;
     char meta[200] = "key=";
     memset(meta + 4, 'x', sizeof(meta) - 6);
     meta[sizeof(meta) - 2] = '\n';
@@ -297,9 +291,9 @@ static void the_queue_is_bounded_while_the_file_waits(void **state)
         member.instance++;
         assert_int_equal(rf_member_table_put(table, &member, nullptr), 1);
         (void)publish(0);
-        (void)pthread_mutex_lock(&writer.snapshot.lock);
+        pthread_mutex_lock(&writer.snapshot.lock);
         has_overflowed = writer.snapshot.needs_all && writer.snapshot.queue.count == 0;
-        (void)pthread_mutex_unlock(&writer.snapshot.lock);
+        pthread_mutex_unlock(&writer.snapshot.lock);
         assert_true(member.instance < 100000);
     }
     put("b", 8, nullptr);
@@ -309,14 +303,13 @@ static void the_queue_is_bounded_while_the_file_waits(void **state)
     assert_true(file_status().st_size < FILE_SIZE_MAX);
 }
 
-static void a_stalled_write_delays_no_catalog_and_outlives_its_snapshot(void **state)
+static void a_stalled_write_delays_no_catalog_and_outlives_its_snapshot(void **)
 {
-    (void)state;
     static struct rf_log_file *volatile abandoned; /* it is never freed */
     close_registry(&writer);
     for (int i = 0; i < 1000; i++) {
         char id[RF_NAME_SIZE_MAX + 1];
-        (void)snprintf(id, sizeof(id), "c%0250d", i);
+        snprintf(id, sizeof(id), "c%0250d", i);
         put(id, 3, nullptr);
     }
     (void)publish(0);
