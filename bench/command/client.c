@@ -8,6 +8,7 @@
 #include "bench/command/command.h"
 #include "bench/load/interrupt.h"
 #include "bench/report/report.h"
+#include "core/base/countof.h"
 
 static const char *const call_names[] = {
     [RF_BENCH_CALL_MATCH] = "regfast_match",
@@ -73,7 +74,7 @@ int rf_bench_command_client(struct rf_bench_context *context)
         {RF_BENCH_CALL_MATCH_MANY, 1, options->batch, load->warmup_ns, load->duration_ns},
         {RF_BENCH_CALL_LOCAL_MATCH, 1, 1, load->warmup_ns, load->duration_ns},
     };
-    const size_t count = sizeof(rows) / sizeof(rows[0]);
+    const size_t count = RF_COUNTOF(rows);
     json_t *results = json_array();
     struct rf_error err = {};
     int code = 0;

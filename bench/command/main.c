@@ -24,6 +24,7 @@
 #include "bench/scale/results.h"
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "core/encoding/address.h"
 #include "core/wire/wire.h"
@@ -96,7 +97,7 @@ static const struct command {
      nullptr, LOOKUPS, &rf_bench_local},
 };
 
-constexpr int COMMANDS_COUNT = sizeof(commands) / sizeof(commands[0]);
+constexpr int COMMANDS_COUNT = RF_COUNTOF(commands);
 
 static struct rf_bench_options values;
 static struct rf_options_given given;
@@ -315,7 +316,7 @@ static const struct rf_option scale_table[] = {
     {"version", nullptr, "Print the program's version.", RF_OPTION_FLAG, .flag = &values.version},
 };
 
-static struct rf_options options = {table, sizeof(table) / sizeof(table[0])};
+static struct rf_options options = {table, RF_COUNTOF(table)};
 
 /* ---- validation beyond the option table ---- */
 
@@ -598,7 +599,7 @@ int main(int argc, char **argv)
     json_set_alloc_funcs(rf_alloc, free);
     context.report = new_report(argc, argv);
     if (argc > 1 && strcmp(argv[1], "scale") == 0) {
-        options = (struct rf_options){scale_table, sizeof(scale_table) / sizeof(scale_table[0])};
+        options = (struct rf_options){scale_table, RF_COUNTOF(scale_table)};
     }
     int count = rf_options_parse(&options, argc, argv, &given, &err);
     if (count < 0) {

@@ -9,6 +9,7 @@
 
 #include "bench/command/command.h"
 #include "bench/scale/results.h"
+#include "core/base/countof.h"
 
 static volatile sig_atomic_t caught_signal;
 
@@ -22,7 +23,7 @@ static void handle_signals(void (*handler)(int))
 {
     static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGPIPE};
     const struct sigaction action = {.sa_handler = handler};
-    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(numbers); i++) {
         struct sigaction old;
         if (sigaction(numbers[i], nullptr, &old) == 0 && old.sa_handler != SIG_IGN) {
             (void)sigaction(numbers[i], &action, nullptr); /* cannot fail */

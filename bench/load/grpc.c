@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 
 struct call {
     struct call *next_free;
@@ -187,7 +188,7 @@ static int begin_call(struct rf_bench_grpc *grpc, uint32_t position)
         FIELD("te", "trailers"),
         FIELD("authorization", ""),
     };
-    const size_t last = sizeof(fields) / sizeof(fields[0]) - 1;
+    const size_t last = RF_COUNTOF(fields) - 1;
     fields[last].value = (uint8_t *)grpc->authorization;
     fields[last].valuelen = grpc->authorization_size;
     struct call *call = grpc->first_free;

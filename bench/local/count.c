@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 
 #if defined(BENCH_IS_SANITIZED) || !defined(__GLIBC__)
 
@@ -95,7 +96,7 @@ static bool trap_system_calls(void)
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_TRAP),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
-    const struct sock_fprog program = {.len = sizeof(filter) / sizeof(filter[0]), .filter = filter};
+    const struct sock_fprog program = {.len = RF_COUNTOF(filter), .filter = filter};
     return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
            prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0;
 }

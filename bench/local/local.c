@@ -22,6 +22,7 @@
 #include "client/c/regfast.h"
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/ring/inline.h"
 
 constexpr int ROUNDS_MAX = 15;
@@ -418,7 +419,7 @@ static const char rows[] = "  call        a call that is refused at once\n"
 
 const struct rf_bench_micro rf_bench_local = {
     .rows = rows,
-    .sets_count = sizeof(full_sets) / sizeof(full_sets[0]),
-    .quick_sets_count = sizeof(quick_sets) / sizeof(quick_sets[0]),
+    .sets_count = RF_COUNTOF(full_sets),
+    .quick_sets_count = RF_COUNTOF(quick_sets),
     .measure = measure,
 };

@@ -19,6 +19,7 @@
 #include "bench/ring/baseline.h"
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/ring/inline.h"
 #include "core/value/pins.h"
 
@@ -463,7 +464,7 @@ static const char rows[] =
 
 const struct rf_bench_micro rf_bench_ring = {
     .rows = rows,
-    .sets_count = sizeof(sets) / sizeof(sets[0]),
+    .sets_count = RF_COUNTOF(sets),
     .quick_sets_count = 2,
     .measure = measure,
 };

@@ -13,6 +13,7 @@
 
 #include "bench/scale/cluster.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/encoding/bytes.h"
 
 constexpr int FIRST_PORT = 23790; /* below the ephemeral ports */
@@ -129,8 +130,8 @@ static void submit(struct rf_bench_link *link, struct call *call)
     call->sent_size = 0;
     session->status = -1;
     session->message[0] = '\0';
-    call->stream = nghttp2_submit_request(session->http2, nullptr, fields,
-                                          sizeof(fields) / sizeof(fields[0]), &body, nullptr);
+    call->stream =
+        nghttp2_submit_request(session->http2, nullptr, fields, RF_COUNTOF(fields), &body, nullptr);
     if (call->stream < 0) {
         rf_bench_cluster_fail(link->cluster, -EIO, "HTTP/2: %s", nghttp2_strerror(call->stream));
     }

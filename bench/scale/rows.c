@@ -10,6 +10,7 @@
 
 #include "bench/ring/microbench.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/value/member.h"
 
 constexpr int WRITES_MAX = 100; /* in flight */
@@ -482,7 +483,7 @@ int rf_bench_scale_round(const struct rf_bench_scale_config *config, struct rf_b
     const uint32_t others = config->rows & ~change;
     const uint32_t parts[] = {others != 0 ? others | 1U << RF_BENCH_REGISTRATION : 0, change};
     const uint32_t counts[] = {config->members, small_members(config) + config->matched_members};
-    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(parts); i++) {
         if (parts[i] == 0) {
             continue;
         }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 
 #define DIGITS "0123456789"
 
@@ -15,7 +16,7 @@ static const struct unit {
     uint64_t ns;
 } units[] = {{"h", 3600 * RF_S}, {"m", 60 * RF_S}, {"s", RF_S}, {"ms", RF_MS}, {"us", 1000}};
 
-constexpr int UNITS_COUNT = sizeof(units) / sizeof(units[0]);
+constexpr int UNITS_COUNT = RF_COUNTOF(units);
 
 static const struct unit *find_unit(const char *text)
 {

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "core/base/text.h"
 
 #define WHITE_SPACE " \t\r\n"
@@ -62,7 +63,7 @@ int rf_entries_split(char *list, size_t max, const char **ret_entries, struct rf
 bool rf_entry_is_loopback(const char *entry)
 {
     static const char *const starts[] = {"127.", "localhost", "[::1]"};
-    for (size_t i = 0; i < sizeof(starts) / sizeof(starts[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(starts); i++) {
         if (strncmp(entry, starts[i], strlen(starts[i])) == 0) {
             return true;
         }

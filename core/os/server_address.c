@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "core/base/countof.h"
 #include "core/os/connect.h"
 #include "core/os/own_address.h"
 
@@ -97,7 +98,7 @@ bool rf_server_address_equal(const struct rf_server_address *a, const struct rf_
 const char *rf_find_loopback_host(uint16_t port)
 {
     static const char *const hosts[] = {"127.0.0.1", "[::1]"};
-    for (size_t i = 0; i < sizeof(hosts) / sizeof(hosts[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(hosts); i++) {
         struct rf_address address = loopbacks[i];
         address.port = port;
         if (listens(&address)) {

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "core/encoding/address.h"
 #include "core/encoding/crc32.h"
@@ -90,7 +91,7 @@ static bool has_function(enum rf_placement placement, size_t index)
 
 static uint8_t take_function(const char **rest, enum rf_placement placement)
 {
-    for (size_t i = 1; i < sizeof(functions) / sizeof(functions[0]); i++) {
+    for (size_t i = 1; i < RF_COUNTOF(functions); i++) {
         if (has_function(placement, i) && take(rest, functions[i].name)) {
             return functions[i].hash == nullptr ? 0 : (uint8_t)i;
         }
@@ -182,8 +183,7 @@ const char *rf_placement_listed_format(struct rf_placement_spec spec, bool has_e
 bool rf_placement_spec_next(struct rf_placement_spec *spec)
 {
     const enum rf_placement placement = spec->placement;
-    for (size_t i = spec->function + 1U;
-         !spec->is_npm && i < sizeof(functions) / sizeof(functions[0]); i++) {
+    for (size_t i = spec->function + 1U; !spec->is_npm && i < RF_COUNTOF(functions); i++) {
         if (has_function(placement, i) && functions[i].hash != nullptr) {
             *spec = (struct rf_placement_spec){.placement = placement, .function = (uint8_t)i};
             return true;

@@ -8,6 +8,8 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 
+#include "core/base/countof.h"
+
 /* A system's openssl.cnf may prefer P-384, which is ten times slower. grpcio 1.51 needs P-256. */
 #define RF_TLS_GROUPS "X25519:P-256"
 
@@ -18,7 +20,7 @@ static inline bool rf_tls_set_groups(SSL_CTX *context)
      * FIPS provider may have only P-256. */
     static const char *const lists[] = {"?*X25519MLKEM768:?*X25519:P-256", RF_TLS_GROUPS, "P-256"};
     const size_t first = OpenSSL_version_num() >= 0x30500000 ? 0 : 1;
-    for (size_t i = first; i < sizeof(lists) / sizeof(lists[0]); i++) {
+    for (size_t i = first; i < RF_COUNTOF(lists); i++) {
         ERR_clear_error();
         if (SSL_CTX_set1_groups_list(context, lists[i]) == 1) {
             return true;

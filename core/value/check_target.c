@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/base/countof.h"
 #include "core/base/text.h"
 
 static const struct scheme {
@@ -31,7 +32,7 @@ struct rf_check_settings rf_check_settings_filled(const struct rf_check_settings
 
 static const struct scheme *find_scheme(const char *text)
 {
-    for (size_t i = 0; i < sizeof(schemes) / sizeof(schemes[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(schemes); i++) {
         if (strncmp(text, schemes[i].prefix, strlen(schemes[i].prefix)) == 0) {
             return &schemes[i];
         }

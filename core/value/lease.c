@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "core/value/lease.h"
 
+#include "core/base/countof.h"
+
 static_assert(offsetof(struct rf_lease, member) == 0, "the member's rows apply to a lease");
 
 #define FIELD(name_, field, type_, ...)          \
@@ -30,7 +32,7 @@ const struct rf_field rf_lease_fields[] = {
     {},
 };
 
-static_assert(sizeof(rf_lease_fields) / sizeof(rf_lease_fields[0]) <= RF_FIELDS_MAX, "raise it");
+static_assert(RF_COUNTOF(rf_lease_fields) <= RF_FIELDS_MAX, "raise it");
 
 size_t rf_lease_request_texts_size(const struct rf_lease_request *request)
 {

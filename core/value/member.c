@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "core/value/meta.h"
 
@@ -52,7 +53,7 @@ bool rf_member_tag_is_reserved(struct rf_slice name)
             return true;
         }
     }
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(names); i++) {
         if (rf_slice_equal_text(name, names[i])) {
             return true;
         }

@@ -6,6 +6,8 @@
 
 #include <errno.h>
 
+#include "core/base/countof.h"
+
 /*
  * The first byte is neither a letter (HTTP/1.1, HTTP/2) nor 0x16 (TLS), so it identifies the
  * protocol. "RFB" and the version follow.
@@ -19,7 +21,7 @@ const char *rf_wire_status_name(uint8_t status)
     static const char *const names[] = {
         "ok",       "not found", "malformed", "unsupported",      "too large",       "unavailable",
         "internal", "stale",     "alone",     "not found, alone", "unauthenticated", "denied"};
-    return status < sizeof(names) / sizeof(names[0]) ? names[status] : "unknown status";
+    return status < RF_COUNTOF(names) ? names[status] : "unknown status";
 }
 
 int rf_wire_code_of(uint8_t status)

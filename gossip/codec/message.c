@@ -4,6 +4,7 @@
 #include <stddef.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 
 const uint8_t rf_vsn_ours[RF_VSN_SIZE] = {1, 5, 2, 2, 5, 4};
 
@@ -122,8 +123,7 @@ static const struct rf_pack_fields user_msg_header_table =
 /* Returns the field table of a type; NULL if it is not a struct, or has its own functions. */
 static const struct rf_pack_fields *fields_of(uint8_t type)
 {
-    if (type >= sizeof(message_fields) / sizeof(message_fields[0]) ||
-        message_fields[type].fields == nullptr) {
+    if (type >= RF_COUNTOF(message_fields) || message_fields[type].fields == nullptr) {
         return nullptr;
     }
     return &message_fields[type];

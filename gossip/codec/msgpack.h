@@ -13,6 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "core/base/countof.h"
 #include "core/base/error.h"
 #include "core/base/slice.h"
 
@@ -149,7 +150,7 @@ struct rf_pack_fields {
      .declared = (position),                                         \
      .offset = offsetof(type, member),                               \
      __VA_ARGS__}
-#define RF_FIELDS(array, type) {(array), sizeof(array) / sizeof((array)[0]), sizeof(type)}
+#define RF_FIELDS(array, type) {(array), RF_COUNTOF(array), sizeof(type)}
 
 /* Writes `value` as a map. rf_packer_end reports an overflow. */
 void rf_pack_struct(struct rf_packer *packer, const struct rf_pack_fields *fields,

@@ -4,6 +4,7 @@
 #include <stddef.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 
 /* ---- the tables: wire name, kind, declared position ---- */
 
@@ -226,7 +227,7 @@ int rf_serf_message_decode(struct rf_slice bytes, struct rf_serf_message *ret_me
         return RF_EMALFORMED;
     }
     uint8_t type = bytes.data[0];
-    if (type >= sizeof(message_fields) / sizeof(message_fields[0])) {
+    if (type >= RF_COUNTOF(message_fields)) {
         return RF_EUNSUPPORTED;
     }
     ret_message->type = type;
@@ -255,7 +256,7 @@ int rf_serf_message_decode(struct rf_slice bytes, struct rf_serf_message *ret_me
 
 int rf_serf_message_encode(const struct rf_serf_message *message, struct rf_packer *packer)
 {
-    RF_ASSERT((size_t)message->type < sizeof(message_fields) / sizeof(message_fields[0]));
+    RF_ASSERT((size_t)message->type < RF_COUNTOF(message_fields));
     size_t start = packer->size;
     rf_pack_byte(packer, (uint8_t)message->type);
     if (message->type == RF_SERF_CONFLICT_RESPONSE && message->member.is_nil) {

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/base/countof.h"
 #include "core/base/text.h"
 
 static int check_ranges(const struct rf_gossip_settings *settings, struct rf_error *err)
@@ -82,7 +83,7 @@ int rf_driver_tags_encode(const struct rf_gossip_tag *tags, size_t tags_count,
 {
     /* A tag takes at least 3 bytes, which bounds this array. */
     struct rf_tag slices[RF_META_SIZE_MAX / 3] = {};
-    if (tags_count > sizeof(slices) / sizeof(slices[0])) {
+    if (tags_count > RF_COUNTOF(slices)) {
         return rf_error_set(err, RF_ELIMIT, "gossip: %zu tags do not fit into the allowed %d bytes",
                             tags_count, RF_META_SIZE_MAX);
     }

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 
 static bool is_v4(const struct rf_address *address)
 {
@@ -65,7 +66,7 @@ void rf_seed_nodes_identify(struct rf_seed_nodes *nodes, struct rf_seed_target t
         memmove(&nodes->targets[index], &nodes->targets[index + 1],
                 (nodes->targets_count - index) * sizeof(target));
     }
-    RF_ASSERT(nodes->targets_count < sizeof(nodes->targets) / sizeof(target));
+    RF_ASSERT(nodes->targets_count < RF_COUNTOF(nodes->targets));
     nodes->targets[nodes->targets_count++] = target;
 }
 

@@ -10,6 +10,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "gossip/base/settings.h"
 #include "gossip/serf/private.h"
 
@@ -25,7 +26,7 @@ static const struct rf_serf_config profiles[] = {
 
 void rf_serf_config_init(struct rf_serf_config *config, enum rf_gossip_profile profile)
 {
-    RF_ASSERT((size_t)profile < sizeof(profiles) / sizeof(profiles[0]));
+    RF_ASSERT((size_t)profile < RF_COUNTOF(profiles));
     *config = profiles[profile];
     config->reap_interval_ns = 15000 * RF_MS;
     config->recent_intent_ns = 300000 * RF_MS;
@@ -37,7 +38,7 @@ void rf_serf_config_init(struct rf_serf_config *config, enum rf_gossip_profile p
 int rf_serf_check_settings(const struct rf_serf_config *config, struct rf_error *err)
 {
     const struct rf_setting_range ranges[] = {RF_SERF_SETTINGS(RF_SETTING_RANGE)};
-    int code = rf_settings_check(ranges, sizeof(ranges) / sizeof(ranges[0]), err);
+    int code = rf_settings_check(ranges, RF_COUNTOF(ranges), err);
     if (code == 0 && config->reconnect_timeout_ns < config->reconnect_interval_ns) {
         /* Otherwise failed members would be reaped before the first reconnect. */
         return rf_error_set(

@@ -4,6 +4,7 @@
  */
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "gossip/serf/private.h"
 
 /* Once a minute, reports the drops that limits have caused since the last report. */
@@ -24,10 +25,9 @@ static void limits_tick(struct rf_serf *serf)
         {"broadcasts: a queue is full, or out of memory", swim.broadcasts_dropped},
         {"members, intents or events: their buffers are full", serf->stats.serf_dropped_limit},
     };
-    static_assert(sizeof(limits) / sizeof(limits[0]) ==
-                      sizeof(serf->limits_seen) / sizeof(serf->limits_seen[0]),
+    static_assert(RF_COUNTOF(limits) == RF_COUNTOF(serf->limits_seen),
                   "one counter for each limit");
-    for (size_t i = 0; i < sizeof(limits) / sizeof(limits[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(limits); i++) {
         uint64_t dropped = limits[i].count - serf->limits_seen[i];
         serf->limits_seen[i] = limits[i].count;
         if (dropped > 0) {

@@ -7,6 +7,7 @@
  * to each registry, so that the name is never vacant there. Other nodes learn it by gossip.
  */
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "gossip/swim/private.h"
 
 constexpr int REGISTRIES_MAX = 16; /* any others depend on gossip */
@@ -68,7 +69,7 @@ void rf_swim_hand_over(struct rf_swim *swim, struct rf_slice intent)
         rf_swim_dead_message(swim->self, swim->self->link.name),
         alive,
     };
-    rf_swim_send_to_registries(swim, messages, sizeof(messages) / sizeof(messages[0]));
+    rf_swim_send_to_registries(swim, messages, RF_COUNTOF(messages));
     /* The successor exceeds that incarnation, and gossips it. */
     rf_swim_send_direct(swim, &successor->address, &alive);
 }

@@ -10,6 +10,7 @@
  * unacknowledged.
  */
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "gossip/swim/private.h"
 
 constexpr int FIRST_PINGS = 16; /* pings in the first round; enough in a healthy cluster */
@@ -47,7 +48,7 @@ static void notify(struct rf_swim *swim, const struct rf_node *node)
         {.type = RF_MESSAGE_USER, .user = rf_slice(leave_ack->intent, leave_ack->intent_size)},
         rf_swim_dead_message(swim->self, swim->self->link.name),
     };
-    rf_swim_send_together(swim, node, messages, sizeof(messages) / sizeof(messages[0]));
+    rf_swim_send_together(swim, node, messages, RF_COUNTOF(messages));
     leave_ack->pings++;
 }
 

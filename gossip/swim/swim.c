@@ -10,6 +10,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "gossip/base/settings.h"
 #include "gossip/swim/private.h"
@@ -36,7 +37,7 @@ static const struct rf_swim_config profiles[] = {
 
 void rf_swim_config_init(struct rf_swim_config *config, enum rf_gossip_profile profile)
 {
-    RF_ASSERT((size_t)profile < sizeof(profiles) / sizeof(profiles[0]));
+    RF_ASSERT((size_t)profile < RF_COUNTOF(profiles));
     *config = profiles[profile];
     memcpy(config->vsn, rf_vsn_ours, RF_VSN_SIZE);
     config->suspicion_max_timeout_mult = 6;
@@ -70,7 +71,7 @@ int rf_swim_name_check(const char *name, struct rf_error *err)
 int rf_swim_check_settings(const struct rf_swim_config *config, struct rf_error *err)
 {
     const struct rf_setting_range ranges[] = {RF_SWIM_SETTINGS(RF_SETTING_RANGE)};
-    int code = rf_settings_check(ranges, sizeof(ranges) / sizeof(ranges[0]), err);
+    int code = rf_settings_check(ranges, RF_COUNTOF(ranges), err);
     if (code == 0 && config->probe_timeout_ns >= config->probe_interval_ns) {
         /* Otherwise no time would remain for indirect pings. */
         return rf_error_set(err, -EINVAL,
@@ -89,7 +90,7 @@ static int check_sizes(const struct rf_swim_config *config, struct rf_error *err
         {"nodes_max", config->nodes_max, 1, RF_PUSH_PULL_NODES_MAX, 1},
         {"queue_max", config->queue_max, 1, RF_PUSH_PULL_NODES_MAX, 1},
     };
-    return rf_settings_check(ranges, sizeof(ranges) / sizeof(ranges[0]), err);
+    return rf_settings_check(ranges, RF_COUNTOF(ranges), err);
 }
 
 static int check_config(const struct rf_swim_config *config, struct rf_error *err)

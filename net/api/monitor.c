@@ -8,6 +8,7 @@
 
 #include "core/balance/load.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "core/value/meta.h"
 #include "net/api/find.h"
@@ -269,7 +270,7 @@ static void write_member_counts(struct rf_writer *out, const struct rf_group *gr
 {
     static const enum rf_member_state states[] = {
         RF_MEMBER_ALIVE, RF_MEMBER_LEAVING, RF_MEMBER_DRAINING, RF_MEMBER_LEFT, RF_MEMBER_FAILED};
-    for (size_t i = 0; i < sizeof(states) / sizeof(states[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(states); i++) {
         write_label(out, "regfast_group_members{group=", group->name);
         rf_write_format(out, ",state=\"%s\"} %u\n", rf_member_state_name(states[i]),
                         group->state_counts[states[i]]);
@@ -441,7 +442,7 @@ static void encode_groups(struct rf_writer *out, const struct rf_body_view *view
         {RF_METRIC_regfast_group_largest_share_ratio, write_largest_share},
     };
     const size_t count = exported_count(view->catalog);
-    for (size_t k = 0; k < sizeof(families) / sizeof(families[0]); k++) {
+    for (size_t k = 0; k < RF_COUNTOF(families); k++) {
         write_family(out, families[k].family);
         for (size_t i = 0; i < count && !out->has_failed; i++) {
             families[k].write(out, rf_catalog_group_at(view->catalog, i));

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/api/routes.h"
 
+#include "core/base/countof.h"
 #include "net/api/admin/admin.h"
 #include "net/api/legacy/http.h"
 #include "net/api/monitor.h"
@@ -113,7 +114,7 @@ const struct rf_route rf_routes[] = {
      rf_admin_keyring, 0, ""},
 };
 
-const size_t rf_routes_count = sizeof(rf_routes) / sizeof(rf_routes[0]);
+const size_t rf_routes_count = RF_COUNTOF(rf_routes);
 
 static void refuse_path(struct rf_rpc *call, struct rf_slice path)
 {

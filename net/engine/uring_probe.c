@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "core/os/file.h"
 #include "net/engine/engine.h"
 #include "net/engine/uring_ring.h"
@@ -194,7 +195,7 @@ static bool has_operations(struct io_uring *ring)
                                      IORING_OP_READ, IORING_OP_ASYNC_CANCEL};
     struct io_uring_probe *probe = io_uring_get_probe_ring(ring);
     bool has_all = probe != nullptr;
-    for (size_t i = 0; has_all && i < sizeof(operations) / sizeof(operations[0]); i++) {
+    for (size_t i = 0; has_all && i < RF_COUNTOF(operations); i++) {
         has_all = io_uring_opcode_supported(probe, operations[i]);
     }
     io_uring_free_probe(probe);

@@ -9,6 +9,7 @@
 #include <errno.h>
 
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/os/connect.h"
 #include "core/os/file.h"
 
@@ -19,7 +20,7 @@ constexpr int REPEATING_MAX = RF_PROBES_MAX / 4;
 
 static const unsigned attempts_ms[] = {0, 2, 10, 30, 80};
 
-constexpr int ATTEMPTS_COUNT = sizeof(attempts_ms) / sizeof(attempts_ms[0]);
+constexpr int ATTEMPTS_COUNT = RF_COUNTOF(attempts_ms);
 
 void rf_probes_add(struct rf_probes *probes, struct rf_pending_write *write)
 {

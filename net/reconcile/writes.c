@@ -16,6 +16,7 @@
 
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "core/lease/marks.h"
 #include "core/lease/rules.h"
@@ -744,7 +745,7 @@ void rf_lease_writes_free(struct rf_lease_writes *writes)
     }
     rf_write_queue_take(&writes->queue, &writes->taken);
     struct rf_list *const lists[] = {&writes->taken, &writes->waiting};
-    for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(lists); i++) {
         for (struct rf_pending_write *write; (write = rf_pending_write_pop(lists[i])) != nullptr;) {
             (void)rf_error_set(&write->result, -ESHUTDOWN, "this registry is shutting down");
             rf_pending_write_complete(write);

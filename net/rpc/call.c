@@ -8,6 +8,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/encoding/bytes.h"
 #include "net/base/scan.h"
 #include "net/service/work.h"
@@ -76,7 +77,7 @@ static const struct status *find_status(unsigned status)
     size_t i = 0;
     while (statuses[i].status != status) {
         i++;
-        RF_ASSERT(i < sizeof(statuses) / sizeof(statuses[0]));
+        RF_ASSERT(i < RF_COUNTOF(statuses));
     }
     return &statuses[i];
 }

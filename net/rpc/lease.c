@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/rpc/lease.h"
 
+#include "core/base/countof.h"
 #include "net/base/scan.h"
 #include "net/rpc/wait.h"
 
@@ -60,7 +61,7 @@ static uint32_t timeout_ms_of(const struct rf_rpc *call)
     if (text.size == 0 || !rf_scan_number(&text, 10, &count) || count > 99999999) {
         return 0;
     }
-    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(units); i++) {
         if (rf_scan_is(text, units[i].unit)) {
             const uint64_t ms = count * units[i].ns / 1000000 + 1;
             return ms > UINT32_MAX ? 0 : (uint32_t)ms;

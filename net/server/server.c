@@ -12,6 +12,7 @@
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/duration.h"
 #include "core/base/random.h"
 #include "core/os/file.h"
@@ -72,7 +73,7 @@ static void describe_features(struct rf_server *server)
     size_t size = sizeof(server->engine_reason);
     int used = snprintf(server->engine_reason, size, "io_uring is available");
     const char *separator = ", without ";
-    for (unsigned i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (unsigned i = 0; i < RF_COUNTOF(names); i++) {
         if ((server->engine_features & 1U << i) == 0) {
             used += snprintf(server->engine_reason + used, size - (size_t)used, "%s%s", separator,
                              names[i]);

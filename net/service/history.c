@@ -10,6 +10,7 @@
 #include "core/balance/load.h"
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "core/base/list.h"
 #include "core/base/map.h"
 #include "core/base/text.h"
@@ -72,7 +73,7 @@ static const size_t text_offsets[] = {
     offsetof(struct rf_change, ring_after.placement),
 };
 
-constexpr int TEXTS_COUNT = sizeof(text_offsets) / sizeof(text_offsets[0]);
+constexpr int TEXTS_COUNT = RF_COUNTOF(text_offsets);
 static_assert(TEXTS_COUNT <= 16, "present_texts has a bit for each");
 
 struct rf_history {

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "net/service/status.h"
 
 /* 23 texts and 39 numbers, with names of at most 32 bytes, besides the counters. */
@@ -237,7 +238,7 @@ static void add_externals(struct rows *rows, const struct rf_info_source *info,
         const char *const texts[][2] = {{"error", status->error},
                                         {"last_malformed", status->skipped},
                                         {"first_displaced", status->displaced}};
-        for (size_t k = 0; k < sizeof(texts) / sizeof(texts[0]); k++) {
+        for (size_t k = 0; k < RF_COUNTOF(texts); k++) {
             if (texts[k][1][0] != '\0') {
                 add_text(rows, SOURCE_ROW(name, texts[k][0]), texts[k][1]);
             }

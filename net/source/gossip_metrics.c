@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 
 static const struct rf_counter_info swim_info[] = {RF_SWIM_STATS(RF_COUNTER_ROW)};
 static const struct rf_counter_info serf_info[] = {RF_SERF_STATS(RF_COUNTER_ROW)};
@@ -30,8 +31,8 @@ void rf_gossip_metrics_init(struct rf_gossip_metrics *metrics)
     memset(metrics, 0, sizeof(*metrics));
     size_t index =
         add_rows(metrics, 0, "gossip_", rf_gossip_counters_info, RF_GOSSIP_COUNTERS_COUNT);
-    index = add_rows(metrics, index, "swim_", swim_info, sizeof(swim_info) / sizeof(swim_info[0]));
-    index = add_rows(metrics, index, "serf_", serf_info, sizeof(serf_info) / sizeof(serf_info[0]));
+    index = add_rows(metrics, index, "swim_", swim_info, RF_COUNTOF(swim_info));
+    index = add_rows(metrics, index, "serf_", serf_info, RF_COUNTOF(serf_info));
     RF_ASSERT(index == RF_GOSSIP_METRICS_COUNT);
 }
 

@@ -13,6 +13,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 
 constexpr int STATE_ESTABLISHED = 1; /* <netinet/tcp.h> has it, but conflicts with <linux/tcp.h> */
 
@@ -88,7 +89,7 @@ static int set_inherited(int fd)
         {IPPROTO_TCP, TCP_KEEPCNT, RF_LISTENER_KEEPALIVE_PROBES},
         {IPPROTO_TCP, TCP_NOTSENT_LOWAT, RF_LISTENER_UNSENT_MAX},
     };
-    for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(options); i++) {
         const int code = rf_socket_set(fd, options[i].level, options[i].name, options[i].value);
         if (code < 0) {
             return code;
@@ -176,7 +177,7 @@ static void steer(int fd, unsigned count)
         BPF_STMT(BPF_ALU | BPF_MOD | BPF_K, count),
         BPF_STMT(BPF_RET | BPF_A, 0),
     };
-    const struct sock_fprog program = {sizeof(steps) / sizeof(steps[0]), steps};
+    const struct sock_fprog program = {RF_COUNTOF(steps), steps};
     /* On failure, a client that connects just as a surplus socket is shut down gets a reset. */
     (void)setsockopt(fd, SOL_SOCKET, SO_ATTACH_REUSEPORT_CBPF, &program, sizeof(program));
 }

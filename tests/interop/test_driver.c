@@ -22,6 +22,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "core/base/countof.h"
 #include "core/base/random.h"
 #include "core/os/own_address.h"
 #include "fixture.h"
@@ -534,7 +535,7 @@ SCENARIO(malformed_streams_are_ended_and_counted)
          13}, /* compressed by an unknown method */
         {"GET / HTTP/1.1\r\n\r\n", 18},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         (void)stream_answer(&a, cases[i].bytes, cases[i].size);
     }
     assert_soon(COUNTER(&a, streams_rejected) >= 6);

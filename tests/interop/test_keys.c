@@ -20,6 +20,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "core/base/countof.h"
 #include "fixture.h"
 #include "nodes.h"
 
@@ -291,7 +292,7 @@ SCENARIO(a_request_that_cannot_be_is_refused_before_anybody_is_asked)
     };
     keys_file("a", KEY_A, nullptr);
     struct node a = file_node("a", nullptr, nullptr);
-    for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(requests); i++) {
         struct rf_gossip_keys_report *report = nullptr;
         struct rf_error err = {};
         assert_int_equal(rf_gossip_keys_query(a.gossip, &requests[i], &report, &err), -EINVAL);

@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 #include "client/c/regfast.h"
+#include "core/base/countof.h"
 #include "core/encoding/address.h"
 #include "core/os/own_address.h"
 #include "core/value/member.h"
@@ -654,7 +655,7 @@ SCENARIO(a_member_without_a_weight_sends_10000_only_if_it_votes_for_crc32)
                  {"v2", "crc32", "10000"},
                  {"crc32", nullptr, "10000"},
                  {"crc32", "v2", nullptr}};
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         struct node registry = registry_with_default(cases[i].registry);
         struct node heavy = weighted_node("heavy", "web", "10000", registry.address);
         assert_soon(node_members_count(&registry) == 2);

@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "client/c/regfast.h"
+#include "core/base/countof.h"
 #include "fixture.h"
 
 static const char *io;
@@ -254,7 +255,7 @@ SCENARIO(tags_that_make_no_sense_are_left_out_and_take_no_others_down)
     struct agent good = service_start("good", "addr=10.0.0.1:80", &registry);
     assert_soon(matches(&registry, "web", "k", "good", nullptr));
     static const char *const bad[] = {"replicas=1.5", "replicas=-1", "replicas=abc", "addr="};
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(bad); i++) {
         free(agent_run(&good, ARGUMENTS("tags", "-set", bad[i])));
         assert_soon(has_no_owner(&registry, "web"));
         free(agent_run(&good,
@@ -556,7 +557,7 @@ SCENARIO(a_registry_that_was_stopped_declares_nobody_dead)
     (void)service_start("other", "addr=10.0.0.2:80", &stopped);
     struct regfast_registration *library = library_service_start("library", first.bind);
     assert_eventually(listed_in(&stopped, "web", REGFAST_MEMBER_ALIVE) == 3);
-    for (size_t i = 0; i < sizeof(pauses_s) / sizeof(pauses_s[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(pauses_s); i++) {
         process_signal(stopped.process, SIGSTOP);
         sleep_ms(pauses_s[i] * 1000);
         process_signal(stopped.process, SIGCONT);

@@ -12,6 +12,7 @@
 
 #include "bench/report/environment.h"
 #include "bench/report/report.h"
+#include "core/base/countof.h"
 #include "tests/sim/scenario/scenario.h"
 #include "tools/common/options.h"
 #include "tools/common/standard_fds.h"
@@ -91,7 +92,7 @@ static const struct rf_option table[] = {
      .flag = &arguments.is_version},
 };
 
-static const struct rf_options options = {table, sizeof(table) / sizeof(table[0])};
+static const struct rf_options options = {table, RF_COUNTOF(table)};
 
 static int usage(const char *text)
 {
@@ -164,7 +165,7 @@ static int check_meaning(const struct rf_scenario *scenario, struct rf_error *er
     } given[] = {{"members", arguments.members, scenario->members},
                  {"seeds", arguments.seeds, scenario->seeds},
                  {"duration", arguments.duration_ms, scenario->duration_s}};
-    for (size_t i = 0; i < sizeof(given) / sizeof(given[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(given); i++) {
         if (given[i].value > 0 && given[i].standard == 0) {
             return rf_error_set(err, -EINVAL, "--%s does not apply to scenario '%s'", given[i].name,
                                 scenario->name);

@@ -14,6 +14,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "gossip/serf/private.h"
 #include "gossip/swim/private.h"
 #include "tests/sim/cluster/cluster.h"
@@ -32,7 +33,7 @@ static void for_seeds(const char *name, void (*scenario)(struct rf_sim *sim))
 {
     const char *chosen = getenv("RF_SIM_SEED");
     int64_t blocks_before = rf_sim_blocks_held();
-    size_t count = chosen != nullptr ? 1 : sizeof(default_seeds) / sizeof(default_seeds[0]);
+    size_t count = chosen != nullptr ? 1 : RF_COUNTOF(default_seeds);
     struct rf_sim *sim = malloc(sizeof(*sim));
     assert_non_null(sim);
     for (size_t i = 0; i < count; i++) {

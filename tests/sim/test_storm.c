@@ -14,6 +14,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "gossip/serf/private.h"
 #include "gossip/swim/private.h"
 #include "tests/sim/cluster/cluster.h"
@@ -166,7 +167,7 @@ static void run_storm(struct rf_sim *sim, const struct storm *storm)
 static void for_seeds(const char *name, const struct storm *storm)
 {
     const char *chosen = getenv("RF_SIM_SEED");
-    size_t count = chosen != nullptr ? 1 : sizeof(default_seeds) / sizeof(default_seeds[0]);
+    size_t count = chosen != nullptr ? 1 : RF_COUNTOF(default_seeds);
     for (size_t i = 0; i < count; i++) {
         struct rf_sim sim;
         rf_sim_init(&sim, chosen != nullptr ? strtoull(chosen, nullptr, 0) : default_seeds[i]);
@@ -268,7 +269,7 @@ static void pause_one(uint64_t seed, size_t nodes_count, uint64_t duration_ns)
 static void who_wakes_after_a_pause_declares_nobody_dead(void **)
 {
     static const uint64_t durations_s[] = {1, 2, 5, 20, 60, 300};
-    for (size_t i = 0; i < sizeof(durations_s) / sizeof(durations_s[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(durations_s); i++) {
         for (uint64_t seed = 1; seed <= 3; seed++) {
             pause_one(seed, 5, durations_s[i] * RF_SIM_S);
         }

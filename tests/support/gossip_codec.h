@@ -5,6 +5,7 @@
 #pragma once
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "gossip/codec/serf_message.h"
 
 /* Returns "ping", "indirectPing" and so on, or NULL for an unknown type. */
@@ -29,7 +30,7 @@ static inline const char *rf_message_type_name(uint8_t type)
     if (type == RF_MESSAGE_HAS_LABEL) {
         return "hasLabel";
     }
-    return type < sizeof(type_names) / sizeof(type_names[0]) ? type_names[type] : nullptr;
+    return type < RF_COUNTOF(type_names) ? type_names[type] : nullptr;
 }
 
 /* Returns "leave", "join" and so on, or NULL for an unknown type. */
@@ -47,7 +48,7 @@ static inline const char *rf_serf_type_name(uint8_t type)
         [RF_SERF_KEY_RESPONSE] = "keyResponse",
         [RF_SERF_RELAY] = "relay",
     };
-    return type < sizeof(type_names) / sizeof(type_names[0]) ? type_names[type] : nullptr;
+    return type < RF_COUNTOF(type_names) ? type_names[type] : nullptr;
 }
 
 static inline void pack_u16(struct rf_packer *packer, size_t value)

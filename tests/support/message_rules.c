@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "core/base/countof.h"
 #include "core/base/error.h"
 #include "gossip/codec/message.h"
 #include "gossip/codec/msgpack.h"
@@ -175,7 +176,7 @@ static const char *check_query(const struct rf_serf_query *query)
             return "each filter of a query has a type";
         }
     }
-    for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(changes); i++) {
         if (rf_slice_equal_text(query->name, changes[i]) && query->payload.size == 0) {
             return "a change of keys has a payload";
         }

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/countof.h"
+
 #define VECTORS_DIR RF_TESTS_DIR "/vectors/serf"
 static const char label[] = "cluster-one";
 
@@ -149,7 +151,7 @@ struct rf_slice vectors_key(const char *name)
         {"K32", "0123456789abcdef0123456789ABCDEF"},
         {"K16B", "fedcba9876543210"},
     };
-    for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(keys); i++) {
         if (strcmp(keys[i].name, name) == 0) {
             return rf_slice_text(keys[i].key);
         }
@@ -183,7 +185,7 @@ static const char *key_of(const struct vector *vector)
         !vector_has(vector, "neg-stream-wrong-key")) {
         return nullptr;
     }
-    for (size_t i = 0; i < sizeof(exceptions) / sizeof(exceptions[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(exceptions); i++) {
         if (strcmp(exceptions[i].name, vector->name) == 0) {
             return exceptions[i].key;
         }

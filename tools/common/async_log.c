@@ -15,6 +15,7 @@
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/sanitizer.h"
 #include "core/base/text.h"
 #include "core/base/thread.h"
@@ -248,7 +249,7 @@ void rf_async_log_flush_at_crash(struct rf_async_log *log)
     }
     crash_log = log;
     const struct sigaction action = {.sa_handler = flush_and_crash, .sa_flags = (int)SA_RESETHAND};
-    for (size_t i = 0; i < sizeof(signals) / sizeof(signals[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(signals); i++) {
         (void)sigaction(signals[i], &action, nullptr); /* cannot fail for a valid signal */
     }
 }

@@ -11,6 +11,7 @@
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/duration.h"
 #include "core/base/entries.h"
 #include "core/base/text.h"
@@ -376,7 +377,7 @@ const struct rf_option *rf_options_suggest(const struct rf_options *options, con
     };
     char wanted[RF_OPTION_NAME_SIZE];
     snprintf(wanted, sizeof(wanted), "%.*s", (int)strcspn(name, "="), name);
-    for (size_t i = 0; i < sizeof(synonyms) / sizeof(synonyms[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(synonyms); i++) {
         if (strcmp(wanted, synonyms[i].theirs) == 0) {
             return rf_options_find(options, synonyms[i].ours, &(const char *){nullptr});
         }

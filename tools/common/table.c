@@ -8,6 +8,7 @@
 
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "tools/common/terminal.h"
 
@@ -123,7 +124,7 @@ static const char *colour_of(enum rf_column_kind kind, const char *cell)
     if (kind == RF_FAULTS) {
         return strcmp(cell, "0") != 0 ? red : nullptr;
     }
-    for (size_t i = 0; kind == RF_STATE && i < sizeof(states) / sizeof(states[0]); i++) {
+    for (size_t i = 0; kind == RF_STATE && i < RF_COUNTOF(states); i++) {
         if (strcmp(states[i].state, cell) == 0) {
             return states[i].colour;
         }

@@ -11,6 +11,7 @@
 #include <stddef.h>
 #include <stdio.h>
 
+#include "core/base/countof.h"
 #include "core/base/error.h"
 
 constexpr int RF_COLUMNS_MAX = 16;
@@ -44,7 +45,7 @@ struct rf_table {
     size_t widths[RF_COLUMNS_MAX]; /* private: of the rows printed so far */
 };
 
-#define RF_TABLE(array) .columns = (array), .columns_count = sizeof(array) / sizeof((array)[0])
+#define RF_TABLE(array) .columns = (array), .columns_count = RF_COUNTOF(array)
 
 /* Appends a cell, in row-major order. It may be empty. Aborts if memory runs out. */
 void rf_table_add(struct rf_table *table, const char *format, ...) RF_PRINTF(2, 3);

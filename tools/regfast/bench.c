@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "tools/common/install_path.h"
 #include "tools/common/suggest.h"
@@ -19,7 +20,7 @@
 const char *const rf_cli_benchmarks[] = {"load",    "client",  "ceiling", "compare", "scale",
                                          "members", "respond", "ring",    "local",   nullptr};
 
-constexpr int BENCHMARKS_COUNT = sizeof(rf_cli_benchmarks) / sizeof(char *) - 1;
+constexpr int BENCHMARKS_COUNT = RF_COUNTOF(rf_cli_benchmarks) - 1;
 
 static void find_program(char ret_path[PATH_MAX])
 {

@@ -5,6 +5,8 @@
  */
 #include "tools/regfast/commands.h"
 
+#include "core/base/countof.h"
+
 constexpr int ARGUMENTS_ANY = 1 << 20; /* more than a command line holds */
 
 /* Help lines are printed verbatim and must fit in 80 columns. */
@@ -601,6 +603,6 @@ static const struct cli_command commands[] = {
 
 const struct cli_program rf_cli_program = {
     .commands = commands,
-    .commands_count = sizeof(commands) / sizeof(commands[0]),
+    .commands_count = RF_COUNTOF(commands),
     .options = &rf_cli_options,
 };

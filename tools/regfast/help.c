@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "tools/common/suggest.h"
 #include "tools/common/table.h"
@@ -103,7 +104,7 @@ int rf_cli_fail_command(const struct cli_program *program, const char *name)
         {"deregister",
          "stop the member's process, or take its keys away with regfast drain GROUP ID"},
     };
-    for (size_t i = 0; i < sizeof(synonyms) / sizeof(synonyms[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(synonyms); i++) {
         if (strcmp(synonyms[i].name, name) == 0) {
             return rf_cli_fail(-EINVAL, "unknown command '%s'; %s", name, synonyms[i].advice);
         }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/registry/config_options.h"
 
+#include "core/base/countof.h"
 #include "core/lease/leases.h"
 #include "core/security/secure_dir.h"
 #include "net/server/dns/sockets.h"
@@ -503,7 +504,7 @@ static const struct rf_option table[] = {
      .scope = HELP_TIMING},
     RF_GOSSIP_SETTINGS(SETTING)};
 
-const struct rf_options rf_registry_options = {table, sizeof(table) / sizeof(table[0])};
+const struct rf_options rf_registry_options = {table, RF_COUNTOF(table)};
 struct rf_registry_config *const rf_registry_values = &values;
 
 static const char usage[] =
@@ -548,7 +549,7 @@ void rf_registry_config_print_help_all(FILE *stream)
 {
     describe_settings();
     fputs(usage, stream);
-    for (size_t i = 0; i < sizeof(help_groups) / sizeof(help_groups[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(help_groups); i++) {
         fprintf(stream, "\n%s:\n", help_groups[i].title);
         rf_options_print(&rf_registry_options, help_groups[i].scope, stream);
     }

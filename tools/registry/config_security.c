@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "core/base/alloc.h"
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "core/security/secret_file.h"
 #include "core/security/secure_dir.h"
@@ -25,10 +26,8 @@ static void set_secure_paths(struct rf_security_options *options,
                  {&security->tls.key, RF_SECURE_KEY},
                  {&security->tokens, RF_SECURE_TOKENS},
                  {&gossip->keyring_file, RF_SECURE_KEYRING}};
-    static_assert(sizeof(files) / sizeof(files[0]) ==
-                      sizeof(options->secure_paths) / sizeof(char *),
-                  "storage for each path");
-    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+    static_assert(RF_COUNTOF(files) == RF_COUNTOF(options->secure_paths), "storage for each path");
+    for (size_t i = 0; i < RF_COUNTOF(files); i++) {
         if (*files[i].path == nullptr) {
             options->secure_paths[i] = rf_asprintf("%s/%s", options->secure_dir, files[i].name);
             *files[i].path = options->secure_paths[i];
@@ -107,7 +106,7 @@ int rf_security_options_check(const struct rf_security_options *options, const c
                               struct rf_error *err)
 {
     bool is_in_directory = false;
-    for (size_t i = 0; i < sizeof(options->secure_paths) / sizeof(char *); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(options->secure_paths); i++) {
         is_in_directory |= path == options->secure_paths[i];
     }
     if (path == nullptr || !is_in_directory) {
@@ -125,7 +124,7 @@ int rf_security_options_load(const struct rf_security_options *options,
                              const struct rf_security_config *config,
                              struct rf_security **ret_security, struct rf_error *err)
 {
-    for (size_t i = 0; i < sizeof(options->secure_paths) / sizeof(char *); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(options->secure_paths); i++) {
         const int code = rf_security_options_check(options, options->secure_paths[i], err);
         if (code < 0) {
             return code;
@@ -136,7 +135,7 @@ int rf_security_options_load(const struct rf_security_options *options,
 
 void rf_security_options_fini(struct rf_security_options *options)
 {
-    for (size_t i = 0; i < sizeof(options->secure_paths) / sizeof(char *); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(options->secure_paths); i++) {
         free(options->secure_paths[i]);
         options->secure_paths[i] = nullptr;
     }

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "core/os/text_file.h"
 
@@ -301,7 +302,7 @@ const char *rf_config_sources_value(const struct rf_config_sources *sources, siz
                                   rf_options_given_text(&sources->variables, index),
                                   rf_options_given_text(&sources->settings, index),
                                   option->default_value};
-    for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(values); i++) {
         if (values[i] != nullptr) {
             return values[i];
         }

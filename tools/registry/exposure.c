@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/registry/exposure.h"
 
+#include "core/base/countof.h"
+
 /* These return what anyone can do at a port, or NULL. */
 
 static const char *expose_clients(const struct rf_registry_config *config,
@@ -40,9 +42,9 @@ void rf_exposure_warn(const struct rf_registry_config *config, const struct rf_s
     } rows[] = {{"addr", &ports->clients, expose_clients(config, security)},
                 {"bind", &ports->gossip, expose_gossip(config)},
                 {"dns", &ports->dns, expose_dns(security)}};
-    char text[sizeof(rows) / sizeof(rows[0]) * 160] = "";
+    char text[RF_COUNTOF(rows) * 160] = "";
     size_t size = 0;
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(rows); i++) {
         const struct rf_address *address = rows[i].address;
         if (rows[i].exposure != nullptr && address->ip_size > 0 &&
             !rf_address_is_loopback(address)) {

@@ -17,6 +17,7 @@
 
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/heap.h"
 #include "core/base/log.h"
 #include "net/transport/tcp.h"
@@ -132,7 +133,7 @@ static int load_part(const struct rf_registry *registry, struct rf_security_conf
                      struct rf_security **ret_loaded, struct rf_error *err)
 {
     const char *const paths[] = {part.tls.cert, part.tls.key, part.tokens};
-    for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(paths); i++) {
         const int code =
             rf_security_options_check(&registry->config.security_options, paths[i], err);
         if (code < 0) {
@@ -267,7 +268,7 @@ static void reload(struct rf_registry *registry)
 {
     static int (*const parts[])(struct rf_registry *, struct rf_error *) = {
         reload_tokens, reload_certificate, reload_keys, reload_options};
-    constexpr int PARTS_COUNT = sizeof(parts) / sizeof(parts[0]);
+    constexpr int PARTS_COUNT = RF_COUNTOF(parts);
     rf_notify_send(&registry->notify, -1, "RELOADING=1\nMONOTONIC_USEC=%llu",
                    (unsigned long long)(rf_clock_ns() / 1000));
     struct rf_error errors[PARTS_COUNT] = {};
@@ -395,7 +396,7 @@ static int poll_threads(struct rf_registry *registry, struct rf_error *err)
             rf_loop_slowest(),
             {"worker", rf_server_heartbeat(registry->server)},
         };
-        rf_watchdog_tick(&registry->watchdog, threads, sizeof(threads) / sizeof(threads[0]));
+        rf_watchdog_tick(&registry->watchdog, threads, RF_COUNTOF(threads));
     }
     return gossip_answers ? rf_registry_placement_poll(&registry->placement, &status, err) : 0;
 }
@@ -561,7 +562,7 @@ static int check_tls_files(const struct rf_registry_config *config, struct rf_er
         certificate_files(&config->security.tls),
         {.user = "etcd", .paths = {etcd->ca_file, etcd->cert_file, etcd->key_file}},
     };
-    for (size_t i = 0; i < sizeof(sets) / sizeof(sets[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(sets); i++) {
         const int code = rf_tls_files_check(&sets[i], err);
         rf_tls_files_fini(&sets[i]);
         if (code < 0) {

@@ -9,6 +9,7 @@
 
 #include "client/c/calls/find_gossip.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/os/saved_file.h"
 #include "core/value/member.h"
 #include "net/lease/host_prober.h"
@@ -200,7 +201,7 @@ static int start_gossip(struct rf_registry *registry, struct rf_error *err)
     };
     struct rf_gossip_config gossip_config = config->gossip;
     gossip_config.tags = tags;
-    gossip_config.tags_count = sizeof(tags) / sizeof(tags[0]);
+    gossip_config.tags_count = RF_COUNTOF(tags);
     gossip_config.find_gossip = rf_client_find_gossip;
     gossip_config.data_dir = config->data_dir != nullptr ? &registry->data_dir : nullptr;
     gossip_config.log = registry->log;

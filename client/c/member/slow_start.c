@@ -9,6 +9,7 @@
 #include "client/c/connection/credentials.h"
 #include "client/c/replica/member_list.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/thread.h"
 #include "core/placement/placement.h"
 #include "core/value/member.h"
@@ -315,7 +316,7 @@ static size_t copy_access(const struct regfast_register_options *options, struct
     const char **texts[] = {&registries, &lease.ca_file, &lease.server_name, &lease.token_file,
                             &lease.token};
     size_t size = 0;
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(texts); i++) {
         const char *text = *texts[i];
         if (text != nullptr && to != nullptr) {
             *texts[i] = strcpy(to->strings + size, text);

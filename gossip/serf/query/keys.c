@@ -4,6 +4,7 @@
  * to it and sends its results back.
  */
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "core/encoding/base64.h"
 #include "gossip/envelope/keyring.h"
 #include "gossip/serf/private.h"
@@ -18,7 +19,7 @@ bool rf_serf_key_op(struct rf_slice name, enum rf_key_op *ret_op)
         [RF_KEY_USE] = "_serf_use-key",
         [RF_KEY_REMOVE] = "_serf_remove-key",
     };
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(names); i++) {
         if (rf_slice_equal_text(name, names[i])) {
             *ret_op = (enum rf_key_op)i;
             return true;

@@ -4,6 +4,7 @@
  * memberlist.
  */
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "gossip/swim/private.h"
 
 /*
@@ -17,7 +18,7 @@ static const uint64_t catch_up_pauses[] = {0, 1, 2, 4, 4, 3, 3, 3, 3, 3};
 constexpr int CATCH_UP_UNIT = 30;
 constexpr int CATCH_UP_ALWAYS = 4;
 constexpr int CATCH_UP_RECHECKS = 2; /* consecutive push/pulls that must find the same node count */
-constexpr int CATCH_UP_STEPS = sizeof(catch_up_pauses) / sizeof(catch_up_pauses[0]);
+constexpr int CATCH_UP_STEPS = RF_COUNTOF(catch_up_pauses);
 
 /* Adds 20 % jitter, so that nodes that start together do not synchronize. */
 static uint64_t catch_up_at_ns(struct rf_swim *swim, uint64_t now_ns, uint32_t step)

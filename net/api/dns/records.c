@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "core/base/countof.h"
 #include "core/encoding/bytes.h"
 #include "net/api/dns/names.h"
 
@@ -175,7 +176,7 @@ void rf_dns_add_zone(struct rf_dns_reply *reply, enum rf_dns_section section)
     static const char names[] = "\7" RF_DNS_ZONE "\0\7" RF_DNS_ZONE;
     uint8_t data[sizeof(names) + sizeof(numbers)];
     memcpy(data, names, sizeof(names));
-    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(numbers); i++) {
         rf_store_be32(data + sizeof(names) + 4 * i, numbers[i]);
     }
     const size_t zone_at = RF_DNS_HEADER_SIZE + reply->query->name_size - sizeof("\7" RF_DNS_ZONE);

@@ -7,6 +7,7 @@
 #include <regfast.pb-c.h>
 
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "net/api/grpc/methods.h"
 #include "net/base/scan.h"
 #include "net/rpc/wait.h"
@@ -61,7 +62,7 @@ const struct rf_grpc_route rf_grpc_routes[] = {
      RF_METHOD_SCHEMA, RF_ACCESS_PUBLIC, rf_grpc_reflect, &reflection__request__descriptor},
 };
 
-const size_t rf_grpc_routes_count = sizeof(rf_grpc_routes) / sizeof(rf_grpc_routes[0]);
+const size_t rf_grpc_routes_count = RF_COUNTOF(rf_grpc_routes);
 
 /* NULL: the call has failed, with grpc-go's message. */
 static const struct rf_grpc_route *find_method(struct rf_rpc *call)

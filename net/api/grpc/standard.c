@@ -7,6 +7,7 @@
 #include <regfast.pb-c.h>
 
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "net/base/scan.h"
 #include "net/rpc/wait.h"
 #include "net/service/lookup.h"
@@ -29,7 +30,7 @@ static const struct file {
     {"regfast.proto", &regfast__v1__registry__descriptor, &rf_regfast_descriptors},
 };
 
-constexpr int FILES_COUNT = sizeof(files) / sizeof(files[0]);
+constexpr int FILES_COUNT = RF_COUNTOF(files);
 
 /* ---- health ---- */
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "net/protocol/binary/lease.h"
 #include "net/protocol/binary/status.h"
 #include "net/protocol/binary/watch_page.h"
@@ -166,7 +167,7 @@ bool rf_binary_watches_are_authorized(const struct rf_peer *peer,
 {
     const struct rf_list *const lists[] = {&peer->client_state.due_watches,
                                            &peer->client_state.other_watches};
-    for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(lists); i++) {
         RF_LIST_EACH(watch, lists[i], struct rf_watch, in_client_state) {
             if (rf_authorize(context, peer->token, RF_ACCESS_READ, rf_watch_name(watch), nullptr) <
                 0) {

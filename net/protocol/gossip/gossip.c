@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 
 /* Prefixes of memberlist streams; the types are in gossip/codec/message.h. Only the bits in `mask`
  * are compared. */
@@ -29,7 +30,7 @@ static const struct {
 
 enum rf_gossip_first rf_gossip_first(const uint8_t *data, size_t size)
 {
-    for (size_t i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(prefixes); i++) {
         size_t right = 0;
         while (right < size && right < prefixes[i].size &&
                (data[right] & prefixes[i].mask[right]) == prefixes[i].bytes[right]) {

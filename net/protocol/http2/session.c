@@ -3,6 +3,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/encoding/bytes.h"
 
 /* Our windows never block a client: each frame is consumed at once, and bodies have limits. */
@@ -197,8 +198,8 @@ static bool start(struct rf_http2_session *session, nghttp2_session_callbacks *c
         return false;
     }
     session->nghttp2 = nghttp2;
-    return nghttp2_submit_settings(nghttp2, NGHTTP2_FLAG_NONE, settings,
-                                   sizeof(settings) / sizeof(settings[0])) == 0 &&
+    return nghttp2_submit_settings(nghttp2, NGHTTP2_FLAG_NONE, settings, RF_COUNTOF(settings)) ==
+               0 &&
            nghttp2_session_set_local_window_size(nghttp2, NGHTTP2_FLAG_NONE, 0, WINDOW_SIZE) == 0;
 }
 

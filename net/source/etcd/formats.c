@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "core/base/countof.h"
 #include "core/base/text.h"
 
 /* A lease id, a UUID and a container id each end in at least this many hexadecimal digits. */
@@ -37,7 +38,7 @@ static const struct format {
     {.name = "go-zero"},
 };
 
-constexpr int FORMATS_COUNT = sizeof(formats) / sizeof(formats[0]);
+constexpr int FORMATS_COUNT = RF_COUNTOF(formats);
 
 int rf_etcd_import_parse(const char *text, struct rf_etcd_import *ret_import, struct rf_error *err)
 {

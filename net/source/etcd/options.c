@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "core/base/alloc.h"
+#include "core/base/countof.h"
 #include "core/base/entries.h"
 #include "core/base/text.h"
 #include "core/encoding/address.h"
@@ -154,7 +155,7 @@ static int check_combination(const struct rf_etcd_options *options, struct rf_er
         {"user", options->user, "-etcd-password-file", options->password_file != nullptr},
         {"password-file", options->password_file, "-etcd-user", options->user != nullptr},
     };
-    for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(rules); i++) {
         if (rules[i].value != nullptr && !rules[i].is_met) {
             return rf_error_set(err, -EINVAL, "option -etcd-%s needs %s", rules[i].name,
                                 rules[i].needs);
@@ -248,7 +249,7 @@ int rf_etcd_options_check_files(const struct rf_etcd_options *options, struct rf
                                     {"cert", options->cert_file},
                                     {"key", options->key_file},
                                     {"password", options->password_file}};
-    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(files); i++) {
         struct rf_slice contents = {};
         const char *path = files[i][1];
         const int code = path == nullptr ? 0

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "core/encoding/address.h"
 
@@ -91,7 +92,7 @@ static uint64_t hash_ports(const json_t *ports)
         const json_t *port = json_array_get(ports, i);
         uint64_t hash = (uint64_t)json_integer_value(json_object_get(port, "port"));
         static const char *const fields[] = {"name", "protocol", "appProtocol"};
-        for (size_t k = 0; k < sizeof(fields) / sizeof(fields[0]); k++) {
+        for (size_t k = 0; k < RF_COUNTOF(fields); k++) {
             const struct rf_slice text = rf_slice_text(rf_kubernetes_text(port, fields[k]));
             hash = XXH3_64bits_withSeed(text.data, text.size, hash);
         }
@@ -127,7 +128,7 @@ static bool is_unknown_label(const char *name)
 {
     static const char *const known[] = {RF_KUBERNETES_GROUP_LABEL, "regfast/port", "regfast/weight",
                                         "regfast/placement", "regfast/keep-unready"};
-    for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(known); i++) {
         if (strcmp(name, known[i]) == 0) {
             return false;
         }

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "gossip/codec/tags.h"
 #include "gossip/envelope/keyring.h"
 #include "tests/sim/cluster/private.h"
@@ -199,7 +200,7 @@ static size_t default_meta(const struct rf_sim_node *node, uint8_t meta[RF_META_
                             {rf_slice_text("addr"), rf_slice_text(addr)},
                             {rf_slice_text("replicas"), rf_slice_text("10")}};
     struct rf_packer packer = rf_packer(meta, RF_META_SIZE_MAX);
-    int size = rf_tags_encode(tags, sizeof(tags) / sizeof(tags[0]), &packer);
+    int size = rf_tags_encode(tags, RF_COUNTOF(tags), &packer);
     RF_ASSERT(size > 0);
     return (size_t)size;
 }

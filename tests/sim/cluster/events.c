@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "tests/sim/cluster/private.h"
 
 constexpr int HEAP_ARITY = 4; /* half as deep as a binary one, and children share cache lines */
@@ -188,7 +189,7 @@ void rf_sim_events_fini(struct rf_sim *sim)
             rf_sim_packet_free(sim, event.packet);
         }
     }
-    for (size_t i = 0; i < sizeof(sim->free_packets) / sizeof(sim->free_packets[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(sim->free_packets); i++) {
         while (sim->free_packets[i] != nullptr) {
             struct rf_sim_packet *packet = sim->free_packets[i];
             sim->free_packets[i] = packet->next;

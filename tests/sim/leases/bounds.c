@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/base/countof.h"
+
 constexpr int SILENCE_MS = RF_LEASES_SILENCE_MS;
 
 int worst_ms[BOUNDS_COUNT];
@@ -36,7 +38,7 @@ static void record(struct world *world, enum bound bound, int slot, int age_ms)
 
 static bool was_confirmed(const struct process *process, int from_ms, int to_ms)
 {
-    for (size_t i = 0; i < sizeof(process->confirmed_ms) / sizeof(int); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(process->confirmed_ms); i++) {
         if (process->confirmed_ms[i] > from_ms && process->confirmed_ms[i] < to_ms) {
             return true;
         }

@@ -8,6 +8,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/list.h"
 #include "core/catalog/catalog.h"
 #include "tests/sim/leases/bounds.h"
@@ -474,7 +475,7 @@ static void renew(struct run *run, struct process *process)
 
 static void forget_confirmations(struct process *process)
 {
-    for (size_t i = 0; i < sizeof(process->confirmed_ms) / sizeof(int); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(process->confirmed_ms); i++) {
         process->confirmed_ms[i] = NEVER_MS;
     }
     process->held_run = 0;

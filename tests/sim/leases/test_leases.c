@@ -13,6 +13,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "core/base/random.h"
 #include "tests/sim/leases/bounds.h"
 
@@ -407,7 +408,7 @@ static void random_histories_keep_the_bounds(void **)
 
 int main(void)
 {
-    constexpr int COUNT = sizeof(histories) / sizeof(histories[0]);
+    constexpr int COUNT = RF_COUNTOF(histories);
     struct CMUnitTest tests[COUNT + 1] = {[COUNT] =
                                               cmocka_unit_test(random_histories_keep_the_bounds)};
     for (size_t i = 0; i < COUNT; i++) {

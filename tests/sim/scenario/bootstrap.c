@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "tests/sim/scenario/scenarios.h"
 
 static void join_first(struct rf_sim *sim, void *context)
@@ -53,7 +54,7 @@ static double run_one(struct rf_run *run, size_t members, uint64_t seed, uint64_
 void rf_scenario_bootstrap(struct rf_run *run)
 {
     static const size_t sizes[] = {1000, 2000};
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(sizes); i++) {
         size_t members = run->has_members ? run->members : sizes[i];
         struct rf_samples seconds = {};
         uint64_t bytes_max = 0;

@@ -12,6 +12,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "tests/sim/scenario/scenarios.h"
 
 constexpr int REGISTRIES = 3;
@@ -225,7 +226,7 @@ static void run_phase(struct rf_run *run, struct rf_sim *sim, struct phase *phas
 
 static void measure_cluster(struct rf_run *run)
 {
-    constexpr int RATES = sizeof(rates) / sizeof(rates[0]);
+    constexpr int RATES = RF_COUNTOF(rates);
     struct rf_sim sim;
     begin(run, &sim);
     rf_run_progress(run, 0, 1 + RATES, "at rest");
@@ -249,7 +250,7 @@ void rf_scenario_capacity(struct rf_run *run)
 {
     /* Only the first members are ended, so there must be enough of them. */
     size_t ended = CRASHES;
-    for (size_t i = 0; i < sizeof(rates) / sizeof(rates[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(rates); i++) {
         ended += CRASHES + rates[i] * run->duration_ns / RF_SIM_S;
     }
     measure_node(run);

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "tests/sim/scenario/scenarios.h"
 #include "tests/sim/watch.h"
 
@@ -108,7 +109,7 @@ static void run_one(struct rf_run *run, size_t i, uint32_t corrupt_percent, stru
 void rf_scenario_corrupt(struct rf_run *run)
 {
     static const uint32_t percents[] = {1, 10, 25};
-    constexpr int PERCENTS = sizeof(percents) / sizeof(percents[0]);
+    constexpr int PERCENTS = RF_COUNTOF(percents);
     struct account all = {};
     for (size_t k = 0; k < PERCENTS; k++) {
         struct account account = {};

@@ -17,6 +17,7 @@
 #include <stdio.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "gossip/table/broadcast.h"
 #include "tests/sim/scenario/scenarios.h"
 
@@ -125,8 +126,8 @@ void rf_scenario_epidemic(struct rf_run *run)
 {
     static const size_t sizes[] = {128, 1000};
     static const uint32_t losses_percent[] = {10, 50};
-    constexpr int LOSSES = sizeof(losses_percent) / sizeof(losses_percent[0]);
-    size_t sizes_count = run->has_members ? 1 : sizeof(sizes) / sizeof(sizes[0]);
+    constexpr int LOSSES = RF_COUNTOF(losses_percent);
+    size_t sizes_count = run->has_members ? 1 : RF_COUNTOF(sizes);
     for (size_t size = 0; size < sizes_count; size++) {
         size_t members = run->has_members ? run->members : sizes[size];
         for (size_t k = 0; k < LOSSES; k++) {

@@ -6,6 +6,7 @@
 #include <math.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "tests/sim/scenario/scenarios.h"
 
 constexpr int REGISTRIES = 3; /* the first members; they survive */
@@ -162,7 +163,7 @@ void rf_scenario_mass_failure(struct rf_run *run)
     static const size_t sizes[] = {64, 303, 1000};
     uint64_t false_deaths = 0;
     RF_ASSERT(run->members > 2 * REGISTRIES);
-    for (size_t i = 0; i < (run->has_members ? 1 : sizeof(sizes) / sizeof(sizes[0])); i++) {
+    for (size_t i = 0; i < (run->has_members ? 1 : RF_COUNTOF(sizes)); i++) {
         const size_t members = run->has_members ? run->members : sizes[i];
         const size_t twentieth = members / 20 > REGISTRIES ? members / 20 : REGISTRIES;
         report_deaths(run, members, REGISTRIES, members / 2, &false_deaths);

@@ -6,10 +6,11 @@
 #include <math.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "tests/sim/scenario/scenarios.h"
 
 static const uint64_t cuts_s[] = {1, 10, 60, 300, 1800};
-constexpr int CUTS = sizeof(cuts_s) / sizeof(cuts_s[0]);
+constexpr int CUTS = RF_COUNTOF(cuts_s);
 constexpr int HEAL_LIMIT_S = 300;
 
 void rf_scenario_partition(struct rf_run *run)

@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "tests/sim/scenario/scenarios.h"
 #include "tests/sim/watch.h"
 
@@ -16,7 +17,7 @@ constexpr int HEAL_LIMIT_S = 300;
 constexpr int HEAL_AIM_S = 60;
 
 static const uint64_t pauses_s[] = {1, 3, 10, 30, 100, 300};
-constexpr int PAUSES = sizeof(pauses_s) / sizeof(pauses_s[0]);
+constexpr int PAUSES = RF_COUNTOF(pauses_s);
 
 struct account {
     uint64_t deaths_by_woken; /* unpaused members declared failed by paused ones */
@@ -56,7 +57,7 @@ static void run_one(struct rf_run *run, size_t i, size_t paused, size_t k, struc
 void rf_scenario_pause(struct rf_run *run)
 {
     size_t groups[] = {1, run->members / 8 > 1 ? run->members / 8 : 2, run->members / 2};
-    constexpr int GROUPS = sizeof(groups) / sizeof(groups[0]);
+    constexpr int GROUPS = RF_COUNTOF(groups);
     struct account account = {};
     for (size_t k = 0; k < PAUSES; k++) {
         for (size_t group = 0; group < GROUPS; group++) {

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "tests/sim/scenario/scenarios.h"
 #include "tests/sim/watch.h"
 
@@ -36,7 +37,7 @@ static const struct kind kinds[] = {
     {"all within 10 s, down 1 to 5 s", 100, 10, 1, 5, 0, 0},
     {"all at once, down 1 to 5 s, 10 % loss", 100, 0, 1, 5, 10, 0},
 };
-constexpr int KINDS = sizeof(kinds) / sizeof(kinds[0]);
+constexpr int KINDS = RF_COUNTOF(kinds);
 
 struct process {
     size_t index;

@@ -4,6 +4,8 @@
  */
 #include "tests/sim/scenario/scenarios.h"
 
+#include "core/base/countof.h"
+
 const struct rf_scenario rf_scenarios[] = {
     {"steady", "ten crashes in an idle cluster: traffic per node, and simulation speed",
      rf_scenario_steady, 1000, 1, 600},
@@ -49,4 +51,4 @@ const struct rf_scenario rf_scenarios[] = {
      rf_scenario_slow16, 128, 100, 120},
 };
 
-const size_t rf_scenarios_count = sizeof(rf_scenarios) / sizeof(rf_scenarios[0]);
+const size_t rf_scenarios_count = RF_COUNTOF(rf_scenarios);

@@ -16,13 +16,14 @@
 #include <stdlib.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "tests/sim/scenario/scenarios.h"
 #include "tests/sim/watch.h"
 
 constexpr int HEAL_LIMIT_S = 300;
 
 static const uint64_t intervals_ms[] = {64, 1024, 16384};
-constexpr int INTERVALS = sizeof(intervals_ms) / sizeof(intervals_ms[0]);
+constexpr int INTERVALS = RF_COUNTOF(intervals_ms);
 
 struct stall {
     size_t index;
@@ -136,8 +137,8 @@ static double part(double of_ours, double of_plain)
 
 static const size_t slow_counts[] = {1, 2, 4, 8, 16, 32};
 static const uint64_t stalls_ms[] = {128, 512, 2048, 8192, 32768};
-constexpr int SLOW_COUNTS = sizeof(slow_counts) / sizeof(slow_counts[0]);
-constexpr int STALLS = sizeof(stalls_ms) / sizeof(stalls_ms[0]);
+constexpr int SLOW_COUNTS = RF_COUNTOF(slow_counts);
+constexpr int STALLS = RF_COUNTOF(stalls_ms);
 
 struct grid {
     struct outcome plain;

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "tests/sim/scenario/scenarios.h"
 #include "tests/sim/watch.h"
 
@@ -29,7 +30,7 @@ static const struct storm storms[] = {
     {"within 60 s, down up to 30 s", 60 * RF_SIM_S, 30 * RF_SIM_S, 0},
     {"within 10 s, down up to 5 s, 10 % loss", 10 * RF_SIM_S, 5 * RF_SIM_S, 10},
 };
-constexpr int STORMS = sizeof(storms) / sizeof(storms[0]);
+constexpr int STORMS = RF_COUNTOF(storms);
 
 static void end_process(struct rf_sim *sim, void *context)
 {

@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "core/base/assert.h"
+#include "core/base/countof.h"
 #include "tests/sim/scenario/scenarios.h"
 
 constexpr int FULL_VIEW_MAX = 5000; /* a view costs 400 bytes for each member: 10 GB all together */
@@ -105,7 +106,7 @@ static void run_size(struct rf_run *run, size_t members)
 void rf_scenario_update(struct rf_run *run)
 {
     static const size_t sizes[] = {128, 1000};
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(sizes); i++) {
         run_size(run, run->has_members ? run->members : sizes[i]);
         if (run->has_members) {
             break;

@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "client/c/regfast.h"
+#include "core/base/countof.h"
 #include "tests/support/served_io.h"
 
 constexpr int CALLS_COUNT = 100;
@@ -143,7 +144,7 @@ static void group_is_unavailable_where_it_cannot_be_known(void **)
 {
     static const enum rf_cluster_state cluster_states[] = {RF_CLUSTER_STALE,
                                                            RF_CLUSTER_UNAVAILABLE};
-    for (size_t i = 0; i < sizeof(cluster_states) / sizeof(cluster_states[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cluster_states); i++) {
         begin(cluster_states[i], cluster_states[i]);
         assert_int_equal(ask("nobody"), REGFAST_EUNAVAILABLE);
         assert_int_equal(ask("nobody"), REGFAST_EUNAVAILABLE);

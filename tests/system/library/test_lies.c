@@ -23,6 +23,7 @@
 
 #include "client/c/regfast.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/wire/member.h"
 #include "core/wire/wire.h"
 #include "tests/support/listener.h"
@@ -488,7 +489,7 @@ static void lies_of_other_servers_count_as_registries_that_are_not_there(void **
             "the peer is not a regfast registry: it sent 'HTTP/1.1 400'; use a registry's", 2);
     refused(send_http2, REGFAST_EUNAVAILABLE,
             "the peer is not a regfast registry; use a registry's", 2);
-    for (size_t i = 0; i < sizeof(transmits) / sizeof(transmits[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(transmits); i++) {
         char three[60];
         start(transmits[i]);
         snprintf(three, sizeof(three), "%s,%s,%s", liar.addr, liar.addr, liar.addr);
@@ -694,7 +695,7 @@ static void lies_in_options_and_registries_are_refused(void **)
     larger.later = 1;
     assert_int_equal(regfast_open("h:1", &larger.known, &none, error, sizeof(error)), -EINVAL);
     static const char *const bad[] = {nullptr, "", "h:0", "h:65536", ",", ",h:0", "::1:9800"};
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(bad); i++) {
         assert_int_equal(regfast_open(bad[i], nullptr, &none, error, sizeof(error)), -EINVAL);
         assert_true(error[0] != '\0');
     }

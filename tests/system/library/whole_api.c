@@ -15,6 +15,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "core/base/countof.h"
+
 constexpr int TIMEOUT_MS = 60000;
 
 static char error[REGFAST_ERROR_SIZE];
@@ -217,7 +219,7 @@ static void check_refusals(struct regfast_registration *registration)
         regfast_leave(registration, 0, ERRBUF),
         regfast_drain_and_leave(registration, 0, 0, ERRBUF),
     };
-    for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(codes); i++) {
         if (codes[i] != REGFAST_EFORKED) {
             errx(1, "call %zu has returned %d in a child", i, codes[i]);
         }

@@ -15,6 +15,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "core/base/countof.h"
+
 int main(int argc, char **argv)
 {
     if (argc < 2) {
@@ -27,7 +29,7 @@ int main(int argc, char **argv)
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_USER_NOTIF),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
-    const struct sock_fprog program = {.len = sizeof(filter) / sizeof(filter[0]), .filter = filter};
+    const struct sock_fprog program = {.len = RF_COUNTOF(filter), .filter = filter};
     long fd = prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
     if (fd == 0) {
         fd = syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_NEW_LISTENER,

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 #include <fcntl.h>
 
+#include "core/base/countof.h"
 #include "tests/support/test_server.h"
 #include "tests/system/server/faulty_kernel.h"
 
@@ -256,7 +257,7 @@ static void run_with_faults(enum fault_operation operation, const int *errors, s
 
 /* All that an operation on a socket may be refused with; ECANCELED of io_uring. */
 static const int all_errors[] = {ECANCELED, ENOBUFS, EAGAIN, EINTR, ENOMEM, ECONNRESET};
-constexpr int ALL_COUNT = sizeof(all_errors) / sizeof(all_errors[0]);
+constexpr int ALL_COUNT = RF_COUNTOF(all_errors);
 
 static bool uses_feature(enum rf_engine_feature feature)
 {
@@ -315,7 +316,7 @@ static void buffers_of_the_kernel_that_are_small_cost_no_connection(void **)
 static void wakes_that_fail_do_not_keep_the_server_from_stopping(void **)
 {
     const int errors[] = {ECANCELED, ENOBUFS, EAGAIN, EINTR, ENOMEM};
-    for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(errors); i++) {
         (void)prepare(nullptr);
         test_server_start(&server);
         faults_choose(FAULT_WAKE, errors[i], 500);
@@ -325,7 +326,7 @@ static void wakes_that_fail_do_not_keep_the_server_from_stopping(void **)
         assert_true(test_now_ms() - start_ms < TEST_TIMEOUT_MS / 2);
         assert_true(atomic_load(&faults.injected) > 0 || test_io == RF_IO_EPOLL);
         faults_choose(FAULT_NONE, 0, 0);
-        if (i + 1 < sizeof(errors) / sizeof(errors[0])) {
+        if (i + 1 < RF_COUNTOF(errors)) {
             test_server_end(&server);
         }
     }

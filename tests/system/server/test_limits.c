@@ -12,6 +12,7 @@
 #include <signal.h>
 #include <sys/resource.h>
 
+#include "core/base/countof.h"
 #include "tests/support/test_server.h"
 
 /* Asks for far more than sockets hold, and reads nothing. Returns how many bytes it could send. */
@@ -429,7 +430,7 @@ static uint64_t thread_switches(void)
 static void server_sleeps_while_nobody_asks(void **)
 {
     const uint32_t busy_polls_us[] = {0, 50, RF_BUSY_POLL_ADAPTIVE};
-    for (size_t i = 0; i < sizeof(busy_polls_us) / sizeof(busy_polls_us[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(busy_polls_us); i++) {
         memset(&server, 0, sizeof(server));
         server.config.busy_poll_us = busy_polls_us[i];
         test_server_start(&server);
@@ -458,7 +459,7 @@ static void server_sleeps_while_nobody_asks(void **)
         }
         assert_true(waits() > waits_before);
         close(fd);
-        if (i + 1 < sizeof(busy_polls_us) / sizeof(busy_polls_us[0])) {
+        if (i + 1 < RF_COUNTOF(busy_polls_us)) {
             test_server_end(&server);
         }
     }

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "core/base/random.h"
 #include "tests/support/test_server.h"
 
@@ -230,7 +231,7 @@ static void server_closes_a_protocol_that_it_does_not_speak(void **)
 static void server_closes_a_peer_that_ends_before_its_protocol_is_known(void **)
 {
     static const char *const beginnings[] = {"", "R", "\x06", "\x06\x83", "\x09\x82"};
-    for (size_t i = 0; i < sizeof(beginnings) / sizeof(beginnings[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(beginnings); i++) {
         int fd = test_try_connect(&server, 0);
         assert_true(fd >= 0);
         test_send(fd, beginnings[i], strlen(beginnings[i]));

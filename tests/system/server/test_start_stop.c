@@ -19,6 +19,7 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
+#include "core/base/countof.h"
 #include "net/transport/tcp.h"
 #include "tests/support/test_server.h"
 
@@ -200,7 +201,7 @@ static void server_refuses_bad_addresses_and_says_why(void **)
     struct rf_error err;
     const char *const addrs[] = {"127.0.0.1:99999", "127.0.0.1:x", "nonsense", "[::1:80",
                                  "1.2.3.4:"};
-    for (size_t i = 0; i < sizeof(addrs) / sizeof(addrs[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(addrs); i++) {
         assert_int_equal(start_on(addrs[i], &err), -EINVAL);
         assert_non_null(strstr(err.text, "cannot listen"));
     }
@@ -302,7 +303,7 @@ static void forbid_io_uring(int error)
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | ((unsigned)error & SECCOMP_RET_DATA)),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
-    struct sock_fprog program = {.len = sizeof(filter) / sizeof(filter[0]), .filter = filter};
+    struct sock_fprog program = {.len = RF_COUNTOF(filter), .filter = filter};
     if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 ||
         prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) < 0) {
         perror("seccomp");
@@ -348,7 +349,7 @@ static int start_without_io_uring(int error)
 static void server_without_io_uring_falls_back_or_says_what_to_do(void **)
 {
     const int errors[] = {EPERM, ENOSYS, EACCES, ENOMEM, EMFILE};
-    for (size_t i = 0; i < sizeof(errors) / sizeof(errors[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(errors); i++) {
         fflush(nullptr);
         pid_t child = fork();
         assert_true(child >= 0);

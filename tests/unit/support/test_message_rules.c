@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "gossip/codec/message.h"
 #include "gossip/codec/serf_message.h"
 #include "tests/support/message_rules.h"
@@ -64,7 +65,7 @@ static void the_version_vector_has_six_bytes_in_order(void **)
                         "the version vector has six bytes");
     static const uint8_t bad[][RF_VSN_SIZE] = {
         {0, 5, 2, 2, 5, 4}, {1, 0, 2, 2, 5, 4}, {3, 2, 2, 2, 5, 4}};
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(bad); i++) {
         assert_non_null(verdict_on_vsn(bad[i], RF_VSN_SIZE));
     }
 }

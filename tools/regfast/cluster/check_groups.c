@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "core/ring/arcs.h"
 #include "core/value/hosts.h"
@@ -536,7 +537,7 @@ static bool was_reported(const struct cli_findings *earlier, const char *group)
         CLI_CHECK_STUCK_MOVE,  CLI_CHECK_HANDOVER_SECRET, CLI_CHECK_HOST_TIMEOUT,
         CLI_CHECK_UNREACHABLE, CLI_CHECK_PADDED_NAME};
     bool is_found = false;
-    for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]) && !is_found; i++) {
+    for (size_t i = 0; i < RF_COUNTOF(checks) && !is_found; i++) {
         is_found = rf_cli_findings_have(earlier, checks[i], group);
     }
     return is_found;

@@ -13,6 +13,7 @@
 
 #include "client/c/connection/credentials.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/value/source.h"
 #include "tools/regfast/cluster/checks.h"
 
@@ -545,7 +546,7 @@ static void check_descriptors(const struct round *round, const struct cli_regist
          "Stop the client that holds the most, or raise LimitNOFILE."},
     };
     const char *port = strrchr(registry->addr, ':');
-    for (size_t i = 0; i < sizeof(resources) / sizeof(resources[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(resources); i++) {
         const uint64_t used = rf_cli_info_number(registry, resources[i].used);
         const uint64_t limit = rf_cli_info_number(registry, resources[i].limit);
         if (limit > 0 && (double)used * 100 > (double)limit * USED_PERCENT_MAX) {
@@ -732,7 +733,7 @@ static void check_settings(const struct round *round)
          "Finish the upgrade, one registry at a time. As root on each host that is behind:",
          "apt install ./regfast*_$(dpkg --print-architecture).deb"},
     };
-    for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(settings); i++) {
         const struct cli_registry *pair[2];
         if (!rf_cli_cluster_find_pair(round->cluster, settings[i].entry, pair)) {
             continue;

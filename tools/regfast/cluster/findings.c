@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "core/encoding/address.h"
 #include "tools/common/terminal.h"
@@ -36,11 +37,11 @@ void rf_cli_findings_add(struct cli_findings *findings, struct cli_finding findi
     const char **texts[] = {&finding.subject, &finding.member,  &finding.problem,
                             &finding.advice,  &finding.command, &finding.host};
     size_t size = 0;
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(texts); i++) {
         size += rf_text_size(*texts[i]);
     }
     char *at = finding.texts = rf_alloc(size);
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(texts); i++) {
         *texts[i] = rf_text_put(&at, *texts[i]);
     }
     RF_MUST_GROW(findings->items, findings->count, findings->capacity);
@@ -180,7 +181,7 @@ static int failure_tolerance(const struct cli_cluster *cluster)
 
 void rf_cli_findings_print(const struct cli_findings *findings, const struct cli_cluster *cluster)
 {
-    size_t by_check[sizeof(checks) / sizeof(checks[0])] = {};
+    size_t by_check[RF_COUNTOF(checks)] = {};
     size_t by_severity[CLI_NOTICE + 1] = {};
     size_t omitted_count = 0;
     for (size_t i = 0; i < findings->count; i++) {

@@ -11,6 +11,7 @@
 
 #include "client/c/replica/member_list.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "core/value/meta.h"
 #include "core/value/pins.h"
@@ -212,7 +213,7 @@ static bool is_shown(const char *key)
 {
     static const char *const internal[] = {RF_HANDOVER_KEY, RF_HANDOVER_PROBLEM_KEY,
                                            "exclusive-secret", "exclusive-version"};
-    for (size_t i = 0; i < sizeof(internal) / sizeof(internal[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(internal); i++) {
         if (strcmp(key, internal[i]) == 0) {
             return !rf_terminal(stdout).is_tty;
         }

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/countof.h"
 #include "core/base/map.h"
 #include "core/base/text.h"
 #include "core/encoding/address.h"
@@ -275,7 +276,7 @@ static void try_placements(const struct sample *sample, const struct search *sea
 {
     /* The stated tag wins a tie. The usual ones are tried too, because they may contradict it. */
     const char *const tags[] = {search->tag, "", "{}", "::", "$$"};
-    for (size_t i = 0; i < sizeof(tags) / sizeof(tags[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(tags); i++) {
         if (i > 0 && strcmp(tags[i], search->tag) == 0) {
             continue;
         }

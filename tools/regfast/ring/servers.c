@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/base/alloc.h"
+#include "core/base/countof.h"
 #include "core/base/entries.h"
 #include "core/base/text.h"
 #include "core/encoding/address.h"
@@ -103,7 +104,7 @@ static int check_entry(enum rf_placement placement, const char *entry, struct rf
                             "end; write only the servers, with commas between them",
                             RF_QUOTED(entry));
     }
-    for (size_t i = 0; i < sizeof(separators) / sizeof(separators[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(separators); i++) {
         if (strstr(entry, separators[i]) != nullptr) {
             return rf_error_set(err, -EINVAL,
                                 "server %s contains %s; write each as SERVER[=WEIGHT][@HASH_KEY], "

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "core/encoding/base64.h"
 #include "core/os/text_file.h"
@@ -64,7 +65,7 @@ static const char *const init_files[] = {
     RF_DIR_CA_KEY, RF_SECURE_CA,  RF_DIR_REGISTRY "/" RF_SECURE_CA,     RF_DIR_KEY,
     RF_DIR_CERT,   RF_DIR_TOKENS, RF_DIR_REGISTRY "/" RF_SECURE_KEYRING};
 
-constexpr int INIT_FILES_COUNT = sizeof(init_files) / sizeof(init_files[0]);
+constexpr int INIT_FILES_COUNT = RF_COUNTOF(init_files);
 
 static int make_directory(const char *path, mode_t mode, struct rf_error *err)
 {
@@ -122,7 +123,7 @@ static int write_init_files(const char *dir, const struct rf_credential *ca,
                                         {.key = server->key},
                                         {.certificate = server->certificate}};
     int code = 0;
-    for (size_t i = 0; code == 0 && i < sizeof(pem) / sizeof(pem[0]); i++) {
+    for (size_t i = 0; code == 0 && i < RF_COUNTOF(pem); i++) {
         code = rf_directory_write_pem(dir, init_files[i],
                                       pem[i].key != nullptr ? RF_MODE_SECRET : RF_MODE_PUBLIC,
                                       pem[i].key, pem[i].certificate, err);
@@ -475,7 +476,7 @@ static int run(const struct operation *operation, const struct cli_options *opti
 int rf_cli_secure(const struct cli_options *options)
 {
     const int count = options->arguments_count;
-    for (size_t i = 0; i < sizeof(operations) / sizeof(operations[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(operations); i++) {
         const struct operation *operation = &operations[i];
         if (strcmp(options->arguments[0], operation->name) != 0) {
             continue;

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/text.h"
 
 #define SHELL "/bin/sh"
@@ -17,7 +18,7 @@ static bool is_command(const char *text)
 {
     const size_t word_size = strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789.");
     static const char *const kinds[] = {"tcp", "http", "https", "grpc", "grpcs"};
-    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(kinds); i++) {
         if (strcmp(text, kinds[i]) == 0) {
             return false;
         }

@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "tools/regfast/service/drain.h"
 #include "tools/regfast/service/member.h"
 
@@ -19,7 +20,7 @@ static int check_required(const struct cli_options *options)
     } required[] = {{"group", options->registration.group},
                     {"id", options->registration.id},
                     {"addr", options->registration.addr}};
-    for (size_t i = 0; i < sizeof(required) / sizeof(required[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(required); i++) {
         if (required[i].value == nullptr) {
             return rf_cli_fail(-EINVAL, "register: -%s is missing; see regfast register --help",
                                required[i].name);

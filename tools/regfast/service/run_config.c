@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "tools/regfast/service/drain.h"
 
@@ -44,7 +45,7 @@ static int parse_signal(const char *text)
         rf_options_parse_number("", is_realtime ? name + 6 : text, 0, NSIG, &parsed, nullptr) == 0
             ? (int)parsed + (is_realtime ? SIGRTMIN : 0)
             : 0;
-    for (size_t i = 0; i < sizeof(signals) / sizeof(signals[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(signals); i++) {
         if (strcasecmp(name, signals[i].name) == 0 || number == signals[i].number) {
             return signals[i].number;
         }

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "core/base/alloc.h"
+#include "core/base/countof.h"
 #include "tools/common/options.h"
 
 constexpr int FIRST_SOCKET_FD = 3;
@@ -107,7 +108,7 @@ int rf_cli_systemd_init(struct cli_systemd *systemd, struct rf_error *err)
     }
     static const char *const names[] = {"LISTEN_PID",    "LISTEN_FDS",   "LISTEN_FDNAMES",
                                         "NOTIFY_SOCKET", "WATCHDOG_PID", "WATCHDOG_USEC"};
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(names); i++) {
         (void)unsetenv(names[i]); /* fails only for an invalid name */
     }
     return code;

@@ -12,6 +12,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "core/base/countof.h"
+
 constexpr int LINE_SIZE = 4096;
 constexpr int OWNERS_MAX = 16;
 constexpr int KEYS_COUNT = 100;
@@ -328,7 +330,7 @@ static int run(const char *name)
         {"leave", run_leave},   {"choose", run_choose},       {"across", run_across},
         {"gaps", run_gaps},     {"rebalance", run_rebalance}, {"serve", run_serve},
     };
-    for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(commands); i++) {
         if (strcmp(commands[i].name, name) == 0) {
             return commands[i].run();
         }

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "core/encoding/bytes.h"
 #include "core/wire/wire.h"
 
@@ -22,7 +23,7 @@ static const struct rf_bench_member members[] = {
     {.id = "a-much-longer-name-of-a-member.example", .addr = "[2001:db8::1]:65535", .replicas = 70},
 };
 
-constexpr int MEMBERS = sizeof(members) / sizeof(members[0]);
+constexpr int MEMBERS = RF_COUNTOF(members);
 
 /* A workload with its oracle, and right replies to its first requests as one stream. */
 struct fixture {
@@ -137,7 +138,7 @@ static const struct {
 } kinds[] = {
     {RF_BENCH_REGISTRY, 1}, {RF_BENCH_REGISTRY, 5}, {RF_BENCH_REDIS, 1}, {RF_BENCH_MEMCACHED, 1}};
 
-constexpr int KINDS = sizeof(kinds) / sizeof(kinds[0]);
+constexpr int KINDS = RF_COUNTOF(kinds);
 
 static void right_replies_are_all_checked(void **)
 {
@@ -274,7 +275,7 @@ static void refusals_are_errors_with_their_text(void **)
         {RF_BENCH_MEMCACHED, "CLIENT_ERROR bad\r\n"},
         {RF_BENCH_MEMCACHED, "ERROR\r\n"},
     };
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(texts); i++) {
         fixture = fixture_new(texts[i].protocol, 1);
         size = strlen(texts[i].text);
         for (size_t cut = 0; cut < size; cut++) {

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "bench/load/schedule.h"
+#include "core/base/countof.h"
 #include "core/wire/wire.h"
 
 constexpr int DRAWS = 200 * 1000;
@@ -27,7 +28,7 @@ static void uniform_draws_are_whole_orders_of_all_keys(void **)
 {
     constexpr int KEYS = 100;
     uint32_t draws[KEYS * 3 + 40];
-    size_t count = sizeof(draws) / sizeof(draws[0]);
+    size_t count = RF_COUNTOF(draws);
     rf_bench_draw_uniform(draws, count, KEYS, 3);
     for (size_t first = 0; first < count; first += KEYS) {
         unsigned seen[KEYS] = {};
@@ -57,7 +58,7 @@ static void zipf_draws_follow_the_law(void **)
     constexpr int KEYS = 50;
     static uint32_t draws[DRAWS];
     const double exponents[] = {0.5, 0.99, 2.0};
-    for (size_t e = 0; e < sizeof(exponents) / sizeof(exponents[0]); e++) {
+    for (size_t e = 0; e < RF_COUNTOF(exponents); e++) {
         double counts[KEYS] = {};
         double sum = 0;
         assert_int_equal(rf_bench_draw_zipf(draws, DRAWS, KEYS, exponents[e], 11, nullptr), 0);
@@ -199,7 +200,7 @@ static void requests_of_all_threads_are_due_evenly(void **)
 static void the_schedule_does_not_drift(void **)
 {
     const uint64_t rates[] = {1, 3, 7, 999983, RF_BENCH_RATE_MAX};
-    for (size_t i = 0; i < sizeof(rates) / sizeof(rates[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(rates); i++) {
         const struct rf_bench_schedule schedule = {5, rates[i], 0, 1};
         const uint64_t day_s = 24 * 60 * 60;
         assert_int_equal(rf_bench_due_ns(&schedule, 0), 5);

@@ -11,6 +11,7 @@
 
 #include "bench/load/series.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 
 static struct rf_histogram latencies;
 
@@ -66,7 +67,7 @@ static void what_is_unknown_is_null(void **)
     struct bench_result result = result_with(0);
     result.requests_per_second = (double)INFINITY;
     json_t *object = rf_bench_result_json(&result);
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(names); i++) {
         assert_true(json_is_null(json_object_get(object, names[i])));
     }
     json_decref(object);
@@ -75,7 +76,7 @@ static void what_is_unknown_is_null(void **)
 static void the_quantiles_end_where_the_samples_do(void **)
 {
     static const size_t cases[][2] = {{0, 0}, {999, 36}, {1000, 37}, {200000, 61}};
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         const struct bench_result result = result_with(cases[i][0]);
         json_t *object = rf_bench_result_json(&result);
         assert_int_equal(json_array_size(json_object_get(object, "quantiles_us")), cases[i][1]);
@@ -96,7 +97,7 @@ static void a_rate_is_sustained_unless_its_replies_fall_behind(void **)
         {2, 1, 1000, 0, JSON_TRUE},        /* one request */
         {1000, 0, 10, 0, JSON_NULL},       {0, 1000, 2000, 0, JSON_NULL},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         struct bench_result result = result_with(1);
         result.rate = cases[i].rate;
         result.requests_per_second = cases[i].achieved;

@@ -20,6 +20,7 @@
 #include <cmocka.h>
 
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "tests/support/listener.h"
 #include "tests/support/time_limit.h"
 
@@ -163,7 +164,7 @@ static void dial_goes_on_at_once_after_a_refusal(void **)
 static void dial_reaches_every_address_though_each_time_is_short(void **)
 {
     static const uint64_t limits_ms[] = {RF_DIAL_DELAY_MS / 2, RF_DIAL_DELAY_MS * 3 / 2};
-    for (size_t i = 0; i < sizeof(limits_ms) / sizeof(limits_ms[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(limits_ms); i++) {
         struct rf_address addresses[ADDRESSES_COUNT];
         struct rf_address first = {};
         struct rf_dial dial;

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "client/c/member/exclusive/rules/private.h"
+#include "core/base/countof.h"
 
 struct store {
     struct rf_entries_size size;
@@ -53,7 +54,7 @@ static void batches_begin_with_awaited_keys_and_do_not_grow_with_the_state(void 
 {
     const struct rf_entries_size sizes[] = {
         {0, 0}, {100, 10000}, {2000000, 200000000}, {10000, 1000000000}};
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(sizes); i++) {
         check_batches((struct store){.size = sizes[i]}, 128);
         check_batches((struct store){.size = sizes[i], .is_known = true}, 1024);
     }

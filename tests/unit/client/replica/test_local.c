@@ -18,6 +18,7 @@
 #include "client/c/replica/private.h"
 #include "client/c/replica/replica.h"
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/random.h"
 #include "net/protocol/binary/watch_page.h"
 
@@ -443,7 +444,7 @@ static void invalid_options_and_an_empty_ring_are_errors(void **)
                                                     {size, .zone = "a\n"},
                                                     {size, .zone = long_zone},
                                                     {.spread = 1}};
-    for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(invalid); i++) {
         assert_int_equal(regfast_local_match_with(reader, "k", 1, &invalid[i], &choice), -EINVAL);
     }
     assert_int_equal(regfast_local_match_with(nullptr, "k", 1, nullptr, &choice), -EINVAL);

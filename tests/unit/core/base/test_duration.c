@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+#include "core/base/countof.h"
 #include "core/base/duration.h"
 
 #include <errno.h>
@@ -17,7 +18,7 @@ static void invalid_durations_are_refused_with_the_remedy(void **)
                                         "1.2.3s", "1e3ms", "0x1s", "1mss"};
     struct rf_error err;
     uint64_t ns = 7;
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(texts); i++) {
         assert_int_equal(rf_duration_parse(texts[i], &ns, &err), -EINVAL);
         assert_string_equal(err.text, "expected a duration such as 500ms, 30s, 5m or 1h");
     }
@@ -44,7 +45,7 @@ static void durations_are_parsed_and_formatted(void **)
         {"5124096h", UINT64_MAX, "18446744073709551us"},
         {"18446744073709551617us", UINT64_MAX, "18446744073709551us"},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         uint64_t ns;
         assert_int_equal(rf_duration_parse(cases[i].text, &ns, nullptr), 0);
         assert_true(ns == cases[i].ns);

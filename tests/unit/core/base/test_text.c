@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+#include "core/base/countof.h"
 #include "core/base/text.h"
 
 #include <setjmp.h>
@@ -39,7 +40,7 @@ static void what_terminals_obey_is_escaped_or_replaced(void **)
         {"\xfcx\x9b\xc2", "\\xfcx\\x9b\\xc2", "?x??"},                  /* no UTF-8 */
         {"\xc0\x9b\xed\xa0\x80", "\\xc0\\x9b\\xed\\xa0\\x80", "?????"}, /* too long, a surrogate */
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         char text[64];
         char *escaped = rf_text_escape(cases[i].text, "");
         assert_non_null(escaped);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+#include "core/base/countof.h"
 #include "core/catalog/digest.h"
 
 #include <setjmp.h>
@@ -71,7 +72,7 @@ static void every_field_counts_and_none_runs_into_the_next(void **)
         member_of("web", "ah", ":1", 1),   member_of("a", "web", "h:1", 1),
         member_of("web", "a", "h:1", 256),
     };
-    for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(members); i++) {
         for (size_t j = 0; j < i; j++) {
             assert_int_not_equal(rf_digest_member(&members[i]), rf_digest_member(&members[j]));
         }

@@ -3,6 +3,7 @@
  * A group is a word with a letter for each member: h healthy, d draining, and the failures e error,
  * t timeout and n never passed. In a result, members in the ring have capitals.
  */
+#include "core/base/countof.h"
 #include "core/catalog/member_table.h"
 
 #include <ctype.h>
@@ -21,7 +22,7 @@ static const struct {
     {51, "HHTT"},  {50, "ETn"},  {100, "HHHT"}, {100, "HHH"},  {1, "Httt"},
 };
 
-constexpr int CASES_COUNT = sizeof(cases) / sizeof(cases[0]);
+constexpr int CASES_COUNT = RF_COUNTOF(cases);
 constexpr int MEMBERS_MAX = 10;
 
 /* Changes the table to the members of `word`, and returns whether the group is in panic mode. */

@@ -14,6 +14,7 @@
 #include <cmocka.h>
 
 #include "client/c/replica/replica.h"
+#include "core/base/countof.h"
 #include "core/base/random.h"
 #include "core/base/text.h"
 #include "core/catalog/member_table.h"
@@ -30,7 +31,7 @@ static const char *const rules[] = {"v2",           "crc32",     "nginx",
                                     "ketama",       "ring_hash", "haproxy",
                                     "ketama_plain", "uhashring", "ketama:fnv1a_64:tag={}"};
 
-constexpr int RULES = sizeof(rules) / sizeof(rules[0]);
+constexpr int RULES = RF_COUNTOF(rules);
 
 static struct rf_member_table *table;
 static struct rf_catalog *catalog;
@@ -268,7 +269,7 @@ static void a_default_weight_follows_the_vote_and_no_other_member(void **)
         const char *placement;
         uint32_t weight;
     } votes[] = {{"v2", 1000}, {"crc32", 10000}, {"ketama", 1}, {"v2", 1000}};
-    for (size_t i = 0; i < sizeof(votes) / sizeof(votes[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(votes); i++) {
         heavy.placement = votes[i].placement;
         heavy.id = heavy.addr = "b";
         assert_int_equal(rf_member_table_put(table, &heavy, nullptr), 1);

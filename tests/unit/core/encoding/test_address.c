@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+#include "core/base/countof.h"
 #include "core/encoding/address.h"
 
 #include <arpa/inet.h>
@@ -39,7 +40,7 @@ static void addresses_format_as_host_and_port(void **)
          "[2001:db8:1111:2222:3333:4444:5555:6666]:65535"},
     };
     char text[RF_ADDRESS_TEXT_SIZE];
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         const struct rf_address address = address_of(cases[i].ip, cases[i].port);
         assert_string_equal(rf_address_format(&address, text), cases[i].text);
     }
@@ -66,7 +67,7 @@ static void mapped_and_plain_ipv4_are_different_values(void **)
 static void sockaddr_round_trip_keeps_the_address(void **)
 {
     static const char *const ips[] = {"10.1.2.3", "::1", "2001:db8::7"};
-    for (size_t i = 0; i < sizeof(ips) / sizeof(ips[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(ips); i++) {
         const struct rf_address address = address_of(ips[i], 7370);
         struct sockaddr_storage storage;
         struct rf_address back;
@@ -96,7 +97,7 @@ static void wildcard_addresses_are_recognized_in_both_forms(void **)
         {"::", true},        {"::1", false},           {"::ffff:10.0.0.1", false},
         {"fd00::1", false},  {"::ffff:0.0.0.0", true},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         const struct rf_address address = address_of(cases[i].ip, 0);
         assert_int_equal(rf_address_is_wildcard(&address), cases[i].is_wildcard);
     }
@@ -119,7 +120,7 @@ static void host_and_port_are_split(void **)
         {"h:00080", 0, "h", 80},
         {":1", 9800, "", 1},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         struct rf_host_port host_port;
         assert_int_equal(
             rf_host_port_parse(cases[i].text, cases[i].default_port, &host_port, nullptr), 0);
@@ -131,7 +132,7 @@ static void host_and_port_are_split(void **)
 static void host_and_port_are_formatted_as_they_are_read(void **)
 {
     static const char *const texts[] = {"db.example:80", "10.0.0.1:65535", "[::1]:9800", ":7370"};
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(texts); i++) {
         struct rf_host_port host_port;
         char text[RF_HOST_PORT_TEXT_SIZE];
         assert_int_equal(rf_host_port_parse(texts[i], 0, &host_port, nullptr), 0);
@@ -180,7 +181,7 @@ static void host_and_port_refusals_say_which_part_is_wrong(void **)
         {"a\nb:80", 0, "address 'a\\x0ab:80': invalid characters in the host name"},
         {"http//h:80", 0, "address 'http//h:80': invalid characters in the host name"},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         struct rf_host_port host_port = {.port = 4711};
         struct rf_error err = {};
         assert_int_equal(rf_host_port_parse(cases[i].text, cases[i].default_port, &host_port, &err),
@@ -209,7 +210,7 @@ static void literals_and_the_empty_host_resolve_without_a_resolver(void **)
         const char *host;
         const char *text;
     } cases[] = {{"127.0.0.1", "127.0.0.1:80"}, {"::1", "[::1]:80"}, {"", "0.0.0.0:80"}};
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         struct rf_host_port host_port = {.port = 80};
         struct rf_address addresses[4];
         char text[RF_ADDRESS_TEXT_SIZE];
@@ -253,7 +254,7 @@ static void address_prefix_is_an_ipv4_address_or_an_ipv6_network(void **)
         {"[2001:db8:1:2::1]:80", "[2001:db8:1:2:ffff:ffff:ffff:ffff]:9", true},
         {"[2001:db8:1:2::1]:80", "[2001:db8:1:3::1]:80", false},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         struct rf_address both[2] = {parsed(cases[i].a), parsed(cases[i].b)};
         struct rf_address prefixes[2] = {rf_address_prefix(&both[0]), rf_address_prefix(&both[1])};
         assert_int_equal(rf_address_equal(&prefixes[0], &prefixes[1]), cases[i].is_one);

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "core/base/countof.h"
 #include "core/encoding/base64.h"
 
 /* RFC 4648, section 10. */
@@ -25,7 +26,7 @@ static const struct {
 
 static void the_vectors_of_the_rfc_go_both_ways(void **)
 {
-    for (size_t i = 0; i < sizeof(vectors) / sizeof(vectors[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(vectors); i++) {
         char text[16];
         char plain[16];
         size_t size = strlen(vectors[i].plain);
@@ -59,7 +60,7 @@ static void what_is_no_base64_is_refused(void **)
         "Z",    "Zg",       "Zg=",      "Z===",     "====",         "=Zm9",
         "Zm=v", "Zm9-",     "Zm 9",     "Zm9\n",    "Zg==Zg==",     "Zm9vZm9",
         "    ", "Zm9v    ", "    Zm9v", "Zm9v----", "Zm9v\r\n\r\n", "Zm9\xc1"};
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(texts); i++) {
         uint8_t data[16];
         assert_int_equal(rf_base64_decode(texts[i], strlen(texts[i]), data, sizeof(data)), -EINVAL);
     }

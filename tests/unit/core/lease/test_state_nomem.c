@@ -14,6 +14,7 @@
 #include <cmocka.h>
 
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/lease/codec.h"
 #include "core/lease/hosts.h"
 #include "tests/support/failing_alloc.h"
@@ -267,7 +268,7 @@ static void a_malformed_message_is_an_error_and_stores_nothing(void **)
         {1, 1, "the peer sent an invalid batch of changes"}, /* the receiver's own run */
         {2, 2, "the peer sent a record outside its batch"},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         RfPeer__Record record = rf_lease_fields_encode(&(struct rf_lease){
             .member = {.group = "web", .id = "a", .instance = 1, .addr = "h:80", .ttl_s = 9}});
         record.version = cases[i].version;
@@ -310,7 +311,7 @@ static void the_newest_runs_are_kept_in_any_order_of_arrival(void **)
     constexpr int FIRST = 100;
     constexpr int COUNT = 307;
     static const uint32_t strides[] = {1, COUNT - 1, 101};
-    for (size_t order = 0; order < sizeof(strides) / sizeof(strides[0]); order++) {
+    for (size_t order = 0; order < RF_COUNTOF(strides); order++) {
         struct rf_leases *a = registry("a", 1);
         struct rf_leases *b = registry("b", 2);
         connect_pair(a, b);
@@ -423,7 +424,7 @@ static void a_single_registry_waits_only_if_a_member_of_a_previous_run_returns(v
         {started_ms + 1000, 2, false}, /* its first PUT was lost */
         {1, 2, false},                 /* its number is not a time */
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         now.wall_us = started_ms * 1000;
         struct rf_leases *leases = registry("r", 1);
         wait_s(leases, 2);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+#include "core/base/countof.h"
 #include "core/metrics/histogram.h"
 
 #include <math.h>
@@ -79,7 +80,7 @@ static uint64_t (*const distributions[])(struct rf_random *) = {
     sample_uniform, sample_exponential, sample_bimodal,  sample_log_uniform,
     sample_pareto,  sample_small,       sample_constant,
 };
-constexpr int DISTRIBUTIONS = sizeof(distributions) / sizeof(distributions[0]);
+constexpr int DISTRIBUTIONS = RF_COUNTOF(distributions);
 
 static const uint32_t quantiles[] = {0,      1,      10000,  100000, 250000, 500000,  750000,
                                      900000, 990000, 999000, 999900, 999990, 1000000, 333333};
@@ -93,7 +94,7 @@ static void a_zeroed_histogram_is_empty(void **)
     assert_int_equal(rf_histogram_min_ns(&histogram), 0);
     assert_int_equal(rf_histogram_max_ns(&histogram), 0);
     assert_int_equal(rf_histogram_mean_ns(&histogram), 0);
-    for (size_t q = 0; q < sizeof(quantiles) / sizeof(quantiles[0]); q++) {
+    for (size_t q = 0; q < RF_COUNTOF(quantiles); q++) {
         assert_int_equal(rf_histogram_quantile_ns(&histogram, quantiles[q]), 0);
     }
 }
@@ -132,7 +133,7 @@ static void quantiles_are_within_the_bound_of_the_sorted_samples(void **)
         assert_int_equal(rf_histogram_max_ns(&histogram), samples[SAMPLES - 1]);
         const double mean = sum / SAMPLES;
         assert_true(fabs((double)rf_histogram_mean_ns(&histogram) - mean) <= mean / 256 + 1);
-        for (size_t q = 0; q < sizeof(quantiles) / sizeof(quantiles[0]); q++) {
+        for (size_t q = 0; q < RF_COUNTOF(quantiles); q++) {
             uint64_t rank = ((uint64_t)SAMPLES * quantiles[q] + 999999) / 1000000;
             rank = rank == 0 ? 1 : rank;
             const uint64_t exact = samples[rank - 1];

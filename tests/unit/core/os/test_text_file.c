@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "core/os/text_file.h"
 
 #define BOM "\357\273\277"
@@ -70,7 +71,7 @@ static void line_ends_and_byte_order_marks_are_no_part_of_a_line(void **)
     const char *const forms[] = {"a\n\n b \n",        "a\n\n b ",           "a\r\n\r\n b \r\n",
                                  "a\r\n\r\n b \r",    "a\r\r\n\n b \r\r\n", BOM "a\n\n b \n",
                                  "a\n\n" BOM " b \n", "a\n\n b \n" BOM};
-    for (size_t i = 0; i < sizeof(forms) / sizeof(forms[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(forms); i++) {
         assert_string_equal(read_lines(rf_slice_text(forms[i])), "[a][][ b ]");
     }
     assert_string_equal(read_lines(rf_slice_text(BOM)), "");

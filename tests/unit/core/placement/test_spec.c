@@ -13,11 +13,10 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "core/ring/inline.h"
 #include "core/value/member.h"
-
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 static struct rf_placement_spec spec_of(const char *text)
 {
@@ -43,7 +42,7 @@ static void spec_has_one_text_and_sorts_by_it(void **)
                                          "ketama_plain",
                                          "nginx:binary_addr",
                                          "v2"};
-    for (size_t i = 0; i < COUNT(sorted); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(sorted); i++) {
         assert_string_equal(RF_PLACEMENT_SPEC_TEXT(spec_of(sorted[i])), sorted[i]);
         assert_true(i == 0 ||
                     rf_placement_spec_compare(spec_of(sorted[i - 1]), spec_of(sorted[i])) < 0);
@@ -69,7 +68,7 @@ static void spec_that_is_wrong_is_refused_in_one_clean_line(void **)
                                         "haproxy:npm",
                                         "haproxy:binary_addr",
                                         "haproxy:avalanche"};
-    for (size_t i = 0; i < COUNT(wrong); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(wrong); i++) {
         struct rf_placement_spec spec = {};
         struct rf_error err;
         assert_int_equal(rf_placement_spec_parse(wrong[i], &spec, &err), -EINVAL);
@@ -83,12 +82,13 @@ static void points_are_the_same_one_by_one_for_any_text(void **)
     char longest[RF_NAME_SIZE_MAX + 1] = "";
     memset(longest, '/', RF_NAME_SIZE_MAX);
     const char *const texts[] = {"7", "a:80", ":11211", "unix:", "99999999999999999999", longest};
-    for (size_t i = 0; i < RF_PLACEMENTS_COUNT * COUNT(texts); i++) {
-        const struct rf_placement_spec spec = {.placement = (enum rf_placement)(i / COUNT(texts))};
-        const char *text = texts[i % COUNT(texts)];
+    for (size_t i = 0; i < RF_PLACEMENTS_COUNT * RF_COUNTOF(texts); i++) {
+        const struct rf_placement_spec spec = {.placement =
+                                                   (enum rf_placement)(i / RF_COUNTOF(texts))};
+        const char *text = texts[i % RF_COUNTOF(texts)];
         uint64_t points[50];
-        rf_placement_points(spec.placement, text, 0, COUNT(points), points);
-        for (uint32_t number = 0; number < COUNT(points); number++) {
+        rf_placement_points(spec.placement, text, 0, RF_COUNTOF(points), points);
+        for (uint32_t number = 0; number < RF_COUNTOF(points); number++) {
             uint64_t point;
             rf_placement_points(spec.placement, text, number, 1, &point);
             assert_int_equal(point, points[number]);
@@ -106,12 +106,12 @@ static void points_of_nginx_begin_anywhere(void **)
 {
     static uint64_t points[RF_REPLICAS_MAX];
     uint64_t some[100];
-    rf_placement_points(RF_PLACEMENT_NGINX, "a:80", 0, COUNT(points), points);
-    for (uint32_t i = 0; i < COUNT(some); i++) {
+    rf_placement_points(RF_PLACEMENT_NGINX, "a:80", 0, RF_COUNTOF(points), points);
+    for (uint32_t i = 0; i < RF_COUNTOF(some); i++) {
         const uint32_t first = i * 661;
         rf_placement_points(RF_PLACEMENT_NGINX, "a:80", first, 1, some);
         assert_int_equal(some[0], points[first]);
-        rf_placement_points(RF_PLACEMENT_NGINX, "a:80", UINT32_MAX - i, COUNT(some), some);
+        rf_placement_points(RF_PLACEMENT_NGINX, "a:80", UINT32_MAX - i, RF_COUNTOF(some), some);
         assert_int_equal(some[i], points[0]);
     }
 }

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+#include "core/base/countof.h"
 #include "core/reconcile/reconciler.h"
 
 #include <errno.h>
@@ -183,7 +184,7 @@ static void bad_tags_of_a_placement_count_as_absent_and_are_logged_once(void **s
         {"nginx", "3", "", "3", "hash_key of 0 bytes"},
         {"haproxy", "300", "1", "300", "member_capped id='a' weight=300 points=4096"},
     };
-    for (size_t i = 0; i < 2 * sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < 2 * RF_COUNTOF(cases); i++) {
         const char *const *row = cases[i / 2];
         const struct rf_gossip_tag tags[] = {{"group", "web"},
                                              {"addr", "h:1"},
@@ -237,7 +238,7 @@ static void the_tags_and_the_placement_decide_the_weight(void **state)
         {"web", "0", "3", 0, 0, 0},
         {RF_REGISTRY_GROUP, "10000", nullptr, 10000, 10000, 1},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         const char *group = cases[i].group;
         const char *replicas = cases[i].replicas;
         const char *weight = cases[i].weight;
@@ -319,7 +320,7 @@ static void light_members_and_placements_beside_go_are_logged_once(void **state)
         {{"go", RF_REGISTRY_GROUP, "g:1", "10000", 0}, RF_PLACEMENT_TAG, "v2", ""},
     };
     struct fixture *fixture = *state;
-    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(steps); i++) {
         char *log = notes_after(fixture, steps[i].node, steps[i].tag, steps[i].value);
         assert_ptr_equal(strchr(log, '\n'), strrchr(log, '\n'));
         char *text = strstr(log, " text=");
@@ -354,7 +355,7 @@ static void unhealthy_members_have_keys_only_without_a_healthy_one_whatever_was_
         {"AA", "panic", "panic"},    {"Ad", "panic", "draining"},  {"Al", "unhealthy", "leaving"},
         {"AD", "panic", "draining"}, {"Af", "panic", "failed"},    {"aL", "alive", "unhealthy"},
         {"FD", "failed", "draining"}};
-    const size_t count = sizeof(cases) / sizeof(cases[0]);
+    const size_t count = RF_COUNTOF(cases);
     for (size_t pair = 0; pair < count * count; pair++) {
         void *fresh;
         setup(&fresh);
@@ -481,7 +482,7 @@ static void reconciler_refuses_invalid_members_and_keeps_the_others(void **state
         {"bell\a", "web", "h:1", nullptr, RF_MEMBER_ALIVE},
         {"line", "web\nforged line", "h:1", nullptr, RF_MEMBER_ALIVE},
     };
-    const size_t count = sizeof(out_of_range) / sizeof(out_of_range[0]);
+    const size_t count = RF_COUNTOF(out_of_range);
     see(fixture, (struct node){"good", "web", "10.0.0.1:80", "5", RF_MEMBER_ALIVE});
     apply(fixture, RF_SOURCE_UPSERT, out_of_range, count);
     assert_string_equal(member_table_text(fixture), "web: good 10.0.0.1:80 5 alive; ");
@@ -739,7 +740,7 @@ static void reasons_are_derived_from_changes_unless_the_source_has_them(void **s
          "expired"},
         {{.addr = "h:2", .state = RF_MEMBER_FAILED}, "expired"},
     };
-    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(steps); i++) {
         const struct rf_member listed = report(*state, 0, RF_SOURCE_UPSERT, steps[i].reported);
         assert_string_equal(rf_member_reason_name(listed.reason), steps[i].reason);
         assert_true(listed.reason == RF_REASON_EXPIRED ? listed.since_ms == 7

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+#include "core/base/countof.h"
 #include "core/reconcile/transitions.h"
 
 #include <setjmp.h>
@@ -118,7 +119,7 @@ static void each_exit_counts_once_and_only_failures_warn(void **state)
     };
     struct fixture *fixture = *state;
     for (uint64_t round = 1; round <= 3; round++) {
-        for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
             see(fixture, "web", RF_REASON_REGISTERED);
             struct rf_member member = member_of("web", cases[i].reason);
             put(fixture, member);

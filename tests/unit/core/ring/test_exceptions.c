@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "core/base/random.h"
 #include "core/ring/arcs.h"
 #include "core/ring/inline.h"
@@ -333,7 +334,7 @@ static void a_set_has_one_spelling_and_never_the_first_point(void **)
     assert_true(rf_disabled_is_valid(set));
     strcat(set, "1");
     const char *const invalid[] = {set, "", "0", "20", "1", "f2", "2C", "2g", "2 "};
-    for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(invalid); i++) {
         assert_false(rf_disabled_is_valid(invalid[i]));
     }
 }

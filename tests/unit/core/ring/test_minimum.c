@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "core/base/random.h"
 #include "core/ring/minimum.h"
 
@@ -108,7 +109,7 @@ static void all_forms_agree_with_ties_weights_disabled_points_and_free_slots(voi
 {
     static const size_t counts[] = {2, 3, 8, 9, 64, 100, 256, 257, 513, MEMBERS_MAX};
     for (unsigned traits = 0; traits < COMBINATIONS; traits++) {
-        for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++) {
+        for (size_t i = 0; i < RF_COUNTOF(counts); i++) {
             struct rf_ring *ring = random_ring(counts[i], traits);
             struct rf_ring *smaller = nullptr;
             const uint16_t slot = (uint16_t)(1 + below(counts[i] - 1));
@@ -126,7 +127,7 @@ static void all_forms_agree_with_ties_weights_disabled_points_and_free_slots(voi
 static void the_minimum_decides_nearly_all_lookups_without_ties_or_disabled_points(void **)
 {
     static const unsigned traits[] = {0, HEAVY, PARTIAL, SPARSE};
-    for (size_t i = 0; i < sizeof(traits) / sizeof(traits[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(traits); i++) {
         struct rf_ring *ring = random_ring(201, traits[i]);
         int undecided_count = 0;
         for (int key = 0; key < KEYS_COUNT; key++) {

@@ -13,6 +13,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "core/base/random.h"
 #include "core/ring/inline.h"
 #include "tests/support/ring_change.h"
@@ -150,7 +151,7 @@ static void check_hashes_at_points(struct rf_ring *ring, const struct reference 
             at - unit, at + unit, at - step,  at + step,      at ^ (uint64_t)0xffff,
             0,         1,         UINT64_MAX, UINT64_MAX - 1,
         };
-        check_hashes(ring, reference, hashes, sizeof(hashes) / sizeof(hashes[0]));
+        check_hashes(ring, reference, hashes, RF_COUNTOF(hashes));
     }
 }
 
@@ -191,8 +192,8 @@ static void ring_of_any_random_set_answers_as_the_sorted_array(void **)
     static const size_t counts[] = {1, 2, 3, 5, 8, 20, 60, 120};
     static const uint32_t replicas[] = {1, 2, 7, 60, 200};
     for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
-        for (size_t c = 0; c < sizeof(counts) / sizeof(counts[0]); c++) {
-            for (size_t r = 0; r < sizeof(replicas) / sizeof(replicas[0]); r++) {
+        for (size_t c = 0; c < RF_COUNTOF(counts); c++) {
+            for (size_t r = 0; r < RF_COUNTOF(replicas); r++) {
                 struct set set = set_new(counts[c]);
                 for (size_t i = 0; i < counts[c]; i++) {
                     set_add_random(&set, i, replicas[r]);
@@ -228,7 +229,7 @@ static void ring_of_a_million_points_answers_as_the_sorted_array(void **)
                 a = is_crc32 ? (uint64_t)(uint32_t)~(a >> 32) << 32 : a;
                 b = is_crc32 ? (uint64_t)(uint32_t)~(b >> 32) << 32 : b;
                 uint64_t hashes[] = {a - 1, a, a + 1, a / 2 + b / 2, b - 1, b, b + 1};
-                check_hashes(ring, &reference, hashes, sizeof(hashes) / sizeof(hashes[0]));
+                check_hashes(ring, &reference, hashes, RF_COUNTOF(hashes));
             }
         }
         reference_free(&reference);

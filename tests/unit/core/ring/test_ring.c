@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+#include "core/base/countof.h"
 #include "core/ring/ring.h"
 
 #include <errno.h>
@@ -16,8 +17,6 @@
 #include "core/value/member.h"
 #include "tests/support/ring_change.h"
 #include "tests/support/ring_reference.h"
-
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 static struct rf_ring *build(enum rf_placement placement, const struct rf_ring_member *members,
                              size_t count)
@@ -43,7 +42,7 @@ static void ring_of_one_point_owns_the_entire_circle(void **)
     uint64_t point;
     rf_placement_points(RF_PLACEMENT_V2, "only", 0, 1, &point);
     const uint64_t hashes[] = {0, 1, point - 1, point, point + 1, UINT64_MAX};
-    for (size_t i = 0; i < COUNT(hashes); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(hashes); i++) {
         assert_string_equal(owner(ring, hashes[i]), "only");
     }
     uint16_t slot = 1;
@@ -97,7 +96,7 @@ static void ring_batch_of_any_size_writes_exactly_its_slots(void **)
         rf_ring_prefetch(ring, hashes[i]);
     }
     static const size_t counts[] = {0, 1, 2, 3, 63, 64, 65, 128, 129, 299};
-    for (size_t c = 0; c < COUNT(counts); c++) {
+    for (size_t c = 0; c < RF_COUNTOF(counts); c++) {
         uint16_t slots[MAX];
         for (size_t i = 0; i < MAX; i++) {
             slots[i] = UNTOUCHED;
@@ -179,7 +178,7 @@ static void check_ties_at(uint32_t crc)
     }
     struct rf_ring *ring = build(RF_PLACEMENT_CRC32, members, TIED);
     static const uint32_t distances[] = {0, 1, 0x7fffffff, 0xffffffff};
-    for (size_t d = 0; d < COUNT(distances); d++) {
+    for (size_t d = 0; d < RF_COUNTOF(distances); d++) {
         uint64_t hash = (uint64_t)(uint32_t)~(crc + distances[d]) << 32;
         uint16_t slots[TIED];
         assert_string_equal(owner(ring, hash), ids[0]);
@@ -293,7 +292,7 @@ static void a_patch_shares_the_lines_and_leaves_older_versions_as_they_were(void
                                                  {"d", 2000, nullptr, nullptr, nullptr}};
     static const uint16_t removed[] = {2, 3};
     static uint16_t owners[2][KEYS];
-    struct rf_ring *rings[4] = {build(RF_PLACEMENT_V2, many, COUNT(many))};
+    struct rf_ring *rings[4] = {build(RF_PLACEMENT_V2, many, RF_COUNTOF(many))};
     for (uint64_t i = 0; i < KEYS; i++) {
         owners[0][i] = rf_ring_owner(rings[0], UINT64_MAX / KEYS * i);
     }

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "core/security/secret_file.h"
 #include "core/security/tokens.h"
 
@@ -38,7 +39,7 @@ static void a_hash_does_not_depend_on_the_tokens_before_it(void **)
 {
     static const char *const texts[] = {"abc", "abc", "abd", "ab", "abd", "abc", "abcd", "abcd"};
     struct rf_token_hasher *reused = rf_token_hasher_new();
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(texts); i++) {
         uint8_t hashes[2][RF_TOKEN_HASH_SIZE];
         struct rf_token_hasher *fresh = rf_token_hasher_new();
         assert_true(rf_token_hash(fresh, rf_slice_text(texts[i]), hashes[0]));
@@ -66,7 +67,7 @@ static void a_line_has_its_grants_and_no_others(void **)
                 allows(shop, RF_GRANT_READ, "registry-group"));
     assert_true(allows(shop, RF_GRANT_REGISTER, "shop-") && allows(shop, RF_GRANT_OPERATE, "a"));
     const char *const others[] = {"", "we", "web2", "Web", "shop", "shop*", "*", "ab"};
-    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(others); i++) {
         for (int grant = 0; grant < RF_GRANTS_COUNT; grant++) {
             assert_false(allows(shop, grant, others[i]));
         }
@@ -109,7 +110,7 @@ static void an_error_names_the_line_and_never_a_token(void **)
         {"dns\n\ndns", "lines 1 and 3 have the same name"},
         {"b " ABC "\nc " OTHER "\na " ABC, "lines 1 and 3 have the same token"},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         struct rf_tokens *tokens;
         struct rf_error err = {};
         assert_int_equal(rf_tokens_parse(rf_slice_text(cases[i][0]), &tokens, &err), -EINVAL);
@@ -141,7 +142,7 @@ static void a_token_file_has_one_token_and_is_not_empty(void **)
     char token[RF_TOKEN_SIZE_MAX + 1];
     assert_int_equal(close(mkstemp(path)), 0);
     const char *const wrong[] = {"", " \r\n", "a b", "a\nb", "-----BEGIN CERTIFICATE-----"};
-    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(wrong); i++) {
         assert_int_equal(rf_secret_file_replace(path, rf_slice_text(wrong[i]), nullptr), 0);
         assert_int_equal(rf_token_read(path, token, nullptr), -EINVAL);
     }

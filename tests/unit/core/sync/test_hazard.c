@@ -2,6 +2,7 @@
  *
  * What a reader's line names is not freed, what none names is, with membarrier and without.
  */
+#include "core/base/countof.h"
 #include "core/sync/hazard.h"
 
 #include <errno.h>
@@ -172,7 +173,7 @@ static void forbid_membarrier(void)
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EPERM),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
-    const struct sock_fprog program = {.len = sizeof(filter) / sizeof(filter[0]), .filter = filter};
+    const struct sock_fprog program = {.len = RF_COUNTOF(filter), .filter = filter};
     if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 ||
         prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) != 0) {
         _exit(77);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+#include "core/base/countof.h"
 #include "core/sync/queue.h"
 
 #include <errno.h>
@@ -69,7 +70,7 @@ static void a_queue_of_one_takes_one(void **)
 static void capacities_that_are_no_power_of_two_are_refused(void **)
 {
     static const size_t bad[] = {0, 3, 6, 1000, (size_t)RF_QUEUE_CAPACITY_MAX * 2, SIZE_MAX};
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(bad); i++) {
         struct rf_queue *queue = nullptr;
         assert_int_equal(rf_queue_new(bad[i], &queue, nullptr), -EINVAL);
         assert_null(queue);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+#include "core/base/countof.h"
 #include "core/value/member.h"
 
 #include <errno.h>
@@ -29,7 +30,7 @@ static void large_numbers_saturate(void **)
         {"18446744073709551617", UINT32_MAX},
         {"655350000000000000000000000000000000000000000000000000000000000000", UINT32_MAX},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         uint32_t number = 1;
         assert_true(rf_member_parse_number(cases[i].text, &number));
         assert_int_equal(number, cases[i].number);
@@ -40,7 +41,7 @@ static void a_number_has_only_digits(void **)
 {
     static const char *const texts[] = {"",   "-1", "+1",   "abc", "1e3", "1.5",
                                         " 1", "1 ", "0x10", "1\n", "٣"};
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(texts); i++) {
         uint32_t number = 12345;
         assert_false(rf_member_parse_number(texts[i], &number));
         assert_int_equal(number, 12345);
@@ -80,7 +81,7 @@ static void names_are_refused_when_absent_empty_too_long_or_with_control_charact
     longest[RF_NAME_SIZE_MAX] = '\0';
     longer[RF_NAME_SIZE_MAX + 1] = '\0';
     const char *const bad[] = {"", longer, "a\nb", "\x01", "tab\there", "\x7f"};
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(bad); i++) {
         for (int field = 0; field < 3; field++) {
             const char *names[3] = {"a", "web", "10.0.0.1:80"};
             struct rf_error err = {};

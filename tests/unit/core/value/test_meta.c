@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+#include "core/base/countof.h"
 #include "core/value/meta.h"
 
 #include <errno.h>
@@ -41,7 +42,7 @@ static void only_canonical_strings_are_valid(void **)
 {
     static const char *const invalid[] = {"",     "\n",       "a=1",      "a\n",  "a\nb=1\n",
                                           "=1\n", "b=\na=\n", "a=\na=\n", "a=\nb"};
-    for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(invalid); i++) {
         assert_int_equal(rf_meta_check(invalid[i], nullptr), -EINVAL);
     }
     assert_int_equal(rf_meta_check(nullptr, nullptr), 0);
@@ -92,7 +93,7 @@ static void an_exclusive_member_needs_its_keys_and_room_for_a_problem(void **)
     snprintf(large, sizeof(large), "a=%0*d\n", RF_META_BYTES_MAX - RF_HANDOVER_PROBLEM_SIZE, 0);
     const char *const refused[] = {large, "exclusive-handover=0\n", "exclusive-problem=x\n",
                                    "exclusive-secret=x\n", "exclusive-version=1\n"};
-    for (size_t i = 0; i < sizeof(refused) / sizeof(refused[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(refused); i++) {
         assert_int_equal(rf_meta_add_exclusive(refused[i], true, buffer, &meta, nullptr), -EINVAL);
     }
 }

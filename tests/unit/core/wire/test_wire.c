@@ -2,6 +2,7 @@
  *
  * test_wire.c - the frames of the binary protocol: encoded, decoded, cut, broken, to the byte.
  */
+#include "core/base/countof.h"
 #include "core/wire/wire.h"
 
 #include <errno.h>
@@ -467,7 +468,7 @@ static void metadata_of_a_member_must_be_canonical(void **)
 {
     static const struct rf_slice invalid[] = {RF_SLICE("a=1"), RF_SLICE("b=1\na=1\n"),
                                               RF_SLICE("a=1\n\0"), RF_SLICE("a=\xff\n")};
-    for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(invalid); i++) {
         uint8_t out[VECTOR_SIZE_MAX];
         const struct rf_member member = {
             .id = "a", .addr = "h:1", .weight = 1, .meta = &"........"[8 - invalid[i].size]};
@@ -678,7 +679,7 @@ static void wire_preface_is_distinguished_from_other_protocols_at_the_first_byte
 {
     struct rf_error err;
     static const char *const others[] = {"G", "GET / HTTP/1.1\r\n", "PRI * HTTP/2.0\r\n", "\x16"};
-    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(others); i++) {
         assert_int_equal(rf_wire_preface_check((const uint8_t *)others[i], strlen(others[i]), &err),
                          RF_EMALFORMED);
     }

@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "gossip/codec/message.h"
 #include "gossip/codec/serf_message.h"
 #include "gossip/codec/tags.h"
@@ -52,7 +53,7 @@ static void integers_are_taken_in_every_form_and_written_in_the_shortest(void **
         {"\xd3\x00\x00\x00\x00\xff\xff\xff\xff", 9, UINT32_MAX},
         {"\xc0", 1, 0},
     };
-    for (size_t i = 0; i < sizeof(forms) / sizeof(forms[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(forms); i++) {
         struct rf_unpacker unpacker = rf_unpacker(rf_slice(forms[i].bytes, forms[i].size));
         uint64_t value = 99;
         assert_int_equal(rf_unpack_uint(&unpacker, UINT64_MAX, &value), 0);
@@ -69,7 +70,7 @@ static void integers_are_taken_in_every_form_and_written_in_the_shortest(void **
         size_t size;
     } sizes[] = {{0, 1},     {127, 1},   {128, 2},        {255, 2},        {256, 3},
                  {65535, 3}, {65536, 5}, {UINT32_MAX, 5}, {1ull << 32, 9}, {UINT64_MAX, 9}};
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(sizes); i++) {
         struct rf_packer packer = rf_packer(output, sizeof(output));
         rf_pack_uint(&packer, sizes[i].value);
         assert_int_equal(packer.size, sizes[i].size);
@@ -218,7 +219,7 @@ static void versions_out_of_order_are_refused(void **)
         {{1, 5, 2, 2, 5, 1}, false}, {{1, 5, 2, 5, 2, 3}, false}, {{0, 0, 0, 0, 0, 0}, false},
     };
     assert_true(rf_vsn_is_valid(rf_vsn_ours));
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         struct rf_message message = alive_named("n");
         memcpy(message.alive.vsn, cases[i].vsn, RF_VSN_SIZE);
         assert_int_equal(rf_vsn_is_valid(cases[i].vsn), cases[i].is_valid);
@@ -301,7 +302,7 @@ static void lists_with_entries_of_another_kind_are_refused(void **)
         {BYTES("\x08\x81\xa4Keys\x81\xa1k\xa1v"), BYTES("\x08\x81\xa4Keys\x91\xa1k")},
         {BYTES("\x06\x81\xa4Tags\x81\xa1k\x07"), BYTES("\x06\x81\xa4Tags\x81\xa1k\xa1v")},
     };
-    for (size_t i = 0; i < sizeof(bodies) / sizeof(bodies[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(bodies); i++) {
         struct rf_serf_message message;
         assert_int_equal(rf_serf_message_decode(bodies[i].bad, &message), RF_EMALFORMED);
         assert_int_equal(rf_serf_message_decode(bodies[i].good, &message), 0);

@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "gossip/codec/serf_message.h"
 #include "gossip/codec/tags.h"
 #include "gossip/envelope/compress.h"
@@ -537,7 +538,7 @@ static void negative_packets_are_refused(void **)
         {"neg-enc-tag-flipped", "K32", STAGE_OPEN, RF_EAUTH},
         {"neg-enc-aad-mismatch", "K32", STAGE_OPEN, RF_EAUTH},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         struct vector *vector = vectors_find(cases[i].name);
         vector->is_used = true;
         assert_refused(vector, cases[i].key, cases[i].stage, cases[i].code);
@@ -559,7 +560,7 @@ static void negative_streams_are_refused_and_answered_as_recorded(void **)
         {"neg-stream-wrong-key", "K32", RF_STREAM_REFUSAL_WRONG_KEY, "neg-stream-wrong-key.reply"},
         {"neg-stream-unknown-type", nullptr, RF_STREAM_REFUSAL_SILENT, nullptr},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         struct vector *vector = vectors_find(cases[i].name);
         vector->is_used = true;
         struct cluster cluster;

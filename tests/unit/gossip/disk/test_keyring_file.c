@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "core/base/countof.h"
 #include "gossip/disk/keyring_file.h"
 
 #define KEY_16 "MDEyMzQ1Njc4OWFiY2RlZg==" /* 0123456789abcdef */
@@ -140,7 +141,7 @@ static void what_is_wrong_is_named_with_line_and_entry(void **)
         {"[\"\\u00\"]", "entry 1: "},
         {"[\"\\u0000\"]", "entry 1: invalid character in the string"},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         struct rf_error err = {};
         struct rf_keyring *keyring;
         assert_int_equal(parse(cases[i].text, &keyring, &err), -EINVAL);
@@ -215,7 +216,7 @@ static void assert_refused(int code, const char *expected)
 static void a_file_that_others_may_read_is_refused(void **)
 {
     static const mode_t modes[] = {0640, 0604, 0644, 0660, 0602, 0610, 0666};
-    for (size_t i = 0; i < sizeof(modes) / sizeof(modes[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(modes); i++) {
         char expected[64];
         write_file("[\"" KEY_16 "\"]", modes[i]);
         snprintf(expected, sizeof(expected), "mode %04o lets other users read it, expected 0600",

@@ -20,6 +20,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "gossip/disk/snapshot_file.h"
 #include "gossip/node/node.h"
 #include "tests/support/time_limit.h"
@@ -61,7 +62,7 @@ static int teardown(void **)
     if (file != nullptr) {
         close_file(nullptr);
     }
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(names); i++) {
         (void)unlinkat(dir.fd, names[i], 0);
     }
     rf_data_dir_close(&dir);

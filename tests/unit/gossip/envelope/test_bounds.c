@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "core/base/random.h"
 #include "gossip/envelope/compress.h"
 #include "gossip/envelope/packet.h"
@@ -36,7 +37,7 @@ static void counts_above_their_limits_are_refused_and_reserve_nothing(void **)
     } headers[] = {{RF_MESSAGE_PUSH_PULL, "Nodes", RF_PUSH_PULL_NODES_MAX},
                    {RF_MESSAGE_PUSH_PULL, "UserStateLen", RF_USER_STATE_SIZE_MAX},
                    {RF_MESSAGE_USER, "UserMsgLen", RF_USER_STATE_SIZE_MAX}};
-    for (size_t i = 0; i < sizeof(headers) / sizeof(headers[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(headers); i++) {
         uint8_t data[64];
         size_t memory_peak;
         struct rf_packer packer = rf_packer(data, sizeof(data));

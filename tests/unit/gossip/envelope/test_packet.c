@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "gossip/envelope/compress.h"
 #include "gossip/envelope/packet.h"
 #include "tests/support/gossip_codec.h"
@@ -332,7 +333,7 @@ static void padding_that_lies_is_refused(void **)
         {0, 0, RF_EMALFORMED},
         {17, 17, RF_EMALFORMED},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         uint8_t plain[32] = {};
         plain[30] = cases[i].before;
         plain[31] = cases[i].last;

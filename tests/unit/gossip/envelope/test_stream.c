@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "gossip/envelope/compress.h"
 #include "gossip/envelope/stream.h"
 #include "tests/support/vectors.h"
@@ -130,7 +131,7 @@ static void lengths_reserve_no_memory(void **)
     const struct rf_slice inputs[] = {
         rf_slice(frame, sizeof(frame)), rf_slice(user, sizeof(user) - 1),
         rf_slice(nodes, sizeof(nodes) - 1), rf_slice(compress, sizeof(compress) - 1)};
-    for (size_t i = 0; i < sizeof(inputs) / sizeof(inputs[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(inputs); i++) {
         open_parser(i == 0 ? &cluster.envelope : &plain_envelope, RF_STREAM_REQUEST);
         assert_int_equal(rf_stream_parser_feed(&parser, inputs[i].data, inputs[i].size), 0);
         assert_true(rf_stream_parser_memory_size(&parser) <= 512);
@@ -153,7 +154,7 @@ static void lengths_above_their_limits_are_refused_at_once(void **)
         {.nodes_count = RF_PUSH_PULL_NODES_MAX + 1},
         {.user_state_size = RF_USER_STATE_SIZE_MAX + 1},
     };
-    for (size_t i = 0; i < sizeof(headers) / sizeof(headers[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(headers); i++) {
         struct rf_packer packer = rf_packer(data, sizeof(data));
         assert_true(rf_push_pull_header_encode(&headers[i], &packer) > 0);
         assert_int_equal(verdict(&packer), RF_ELIMIT);
@@ -376,7 +377,7 @@ static void only_the_types_of_the_role_are_taken(void **)
         {"stream-ack", {RF_EUNSUPPORTED, RF_EUNSUPPORTED, 1}},
         {"stream-err", {RF_EUNSUPPORTED, 1, RF_EUNSUPPORTED}},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         struct vector *vector = vectors_find(cases[i].vector);
         for (int role = RF_STREAM_REQUEST; role <= RF_STREAM_REPLY_PING; role++) {
             assert_int_equal(feed(&plain_envelope, (enum rf_stream_role)role, vector->data,

@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "gossip/codec/tags.h"
 #include "gossip/io/advertise.h"
 #include "tests/support/own_network.h"
@@ -63,7 +64,7 @@ static void an_address_with_a_host_stays_as_it_is(void **)
 {
     network(DEVICE("eth0") ADDRESS("eth0", "10.0.0.5/24"));
     const char *const given[] = {"example.org:80", "10.0.0.9:80", "127.0.0.1:80", "no address"};
-    for (size_t i = 0; i < sizeof(given) / sizeof(given[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(given); i++) {
         struct rf_advertise location = place_with(given[i], given[i]);
         assert_false(location.clients.is_auto);
         look(&location, nullptr);

@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "gossip/node/config.h"
 
 #define MS UINT64_C(1000000)
@@ -34,7 +35,7 @@ static void profiles_have_the_constants_of_memberlist(void **)
         {RF_GOSSIP_WAN, 30000, 5000, 3000, 500, 60000, 60000, 4, 3, 4, 6},
         {RF_GOSSIP_LOCAL, 1000, 1000, 200, 100, 15000, 15000, 3, 1, 2, 3},
     };
-    for (size_t i = 0; i < sizeof(expected) / sizeof(expected[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(expected); i++) {
         struct rf_serf_config config;
         rf_serf_config_init(&config, expected[i].profile);
         const struct rf_swim_config *swim = &config.swim;

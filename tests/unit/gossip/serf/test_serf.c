@@ -13,6 +13,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "gossip/serf/private.h"
 #include "tests/support/gossip_check.h"
 
@@ -180,7 +181,7 @@ static void member_transitions_are_those_of_serf(void **)
         {"back from failed", {ALIVE, DEAD, ALIVE_AGAIN}, 3, RF_SERF_ALIVE},
         {"back from left", {ALIVE, LEAVE_INTENT, DEAD, ALIVE_AGAIN}, 4, RF_SERF_ALIVE},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         char name[3] = {(char)('A' + (char)i), 'x', 0};
         for (size_t k = 0; k < cases[i].count; k++) {
             uint64_t ltime = 10 + k;
@@ -446,7 +447,7 @@ static void tag_filters_match_by_regular_expression_and_doubts_do_not(void **)
                  {"group", "[^\\w]", false}, /* RE2: anything but letters */
                  {"paren", "w)", false},     /* POSIX: as it stands there */
                  {"paren", "w[)]", true}};
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         if (tag_filter_matches(cases[i].tag, cases[i].expr) != cases[i].is_match) {
             fail_msg("tag %s, expression %s", cases[i].tag, cases[i].expr);
         }
@@ -472,7 +473,7 @@ static void filters_have_a_size_limit(void **)
         .type = RF_SERF_FILTER_TAG, .tag = rf_slice_text("group"), .expr = rf_slice_text("web")};
     assert_true(rf_serf_filter_encode(&value, &packer) > 0);
     struct rf_slice filters[100];
-    for (size_t i = 0; i < sizeof(filters) / sizeof(filters[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(filters); i++) {
         filters[i] = rf_packer_slice(&packer);
     }
     struct rf_packer list = rf_packer(bytes, sizeof(bytes));

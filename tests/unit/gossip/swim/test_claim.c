@@ -6,6 +6,7 @@
  */
 #include <errno.h>
 
+#include "core/base/countof.h"
 #include "tests/support/swim_trace.h"
 
 #define REGISTRY_TAGS "\377\201\245group\256registry-group"
@@ -171,7 +172,7 @@ static void a_name_stays_when_its_address_is_silent_or_unreachable(void **)
 {
     static const int codes[] = {-ETIMEDOUT, -EHOSTUNREACH, -ENETUNREACH, -ECONNRESET, -EMFILE};
     claim_begins();
-    for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(codes); i++) {
         stream_ends("z", 0);
         stream_ends("a", codes[i]);
         wait_ms(500);

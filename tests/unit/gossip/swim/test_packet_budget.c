@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "gossip/envelope/packet.h"
 #include "gossip/swim/private.h"
 #include "tests/support/gossip_check.h"
@@ -157,8 +158,8 @@ static void packets_fill_their_budget_and_stay_within_it(void **)
 {
     static const size_t label_sizes[] = {0, 1, 254, RF_LABEL_SIZE_MAX};
     static const char *const keys[] = {"", "key of 16 bytes!", "key of 32 bytes, as long as this"};
-    for (size_t i = 0; i < sizeof(label_sizes) / sizeof(label_sizes[0]); i++) {
-        for (size_t j = 0; j < sizeof(keys) / sizeof(keys[0]); j++) {
+    for (size_t i = 0; i < RF_COUNTOF(label_sizes); i++) {
+        for (size_t j = 0; j < RF_COUNTOF(keys); j++) {
             struct seen seen = run(keys[j], label_sizes[i]);
             assert_true(seen.count > 400);
             /* Small messages fill what the large ones leave. */

@@ -2,6 +2,7 @@
  *
  * test_swim.c - the SWIM state machine, rule by rule.
  */
+#include "core/base/countof.h"
 #include "tests/support/swim_trace.h"
 
 #include <errno.h>
@@ -24,7 +25,7 @@ static void alive_with_incompatible_versions_is_dropped(void **)
     static const uint8_t bad[][RF_VSN_SIZE] = {
         {0, 5, 2, 2, 5, 4}, {1, 0, 2, 2, 5, 4}, {5, 1, 2, 2, 5, 4}, {3, 5, 3, 2, 5, 4},
         {1, 5, 2, 0, 0, 0}, {1, 5, 2, 2, 3, 3}, {1, 5, 2, 5, 6, 5}};
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(bad); i++) {
         struct rf_message message = alive("a", 1);
         memcpy(message.alive.vsn, bad[i], RF_VSN_SIZE);
         assert_string_equal(receive(&message), "");
@@ -277,7 +278,7 @@ static void merge_takes_death_for_a_suspicion_and_learns_no_dead(void **)
         state_of("c", 1, RF_NODE_LEFT),    state_of("d", 1, RF_NODE_ALIVE),
         state_of("e", 1, RF_NODE_DEAD),    state_of("f", 1, RF_NODE_LEFT),
         state_of("g", 1, 9 /* unknown */), state_of("me", 4, RF_NODE_DEAD)};
-    assert_int_equal(merge(states, sizeof(states) / sizeof(states[0])), 0);
+    assert_int_equal(merge(states, RF_COUNTOF(states)), 0);
     assert_string_equal(outputs(), "leave:c join:d");
     assert_int_equal(node("a")->state, RF_NODE_SUSPECT);
     assert_int_equal(node("b")->state, RF_NODE_SUSPECT);
@@ -380,7 +381,7 @@ static void push_pulls_get_rarer_as_the_cluster_grows(void **)
         uint64_t scale;
     } cases[] = {{1, 1}, {31, 1}, {32, 2}, {63, 2}, {64, 3}};
     size_t added = 0;
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         for (; added < cases[i].others; added++) {
             char name[8];
             snprintf(name, sizeof(name), "n%zu", added);
@@ -648,7 +649,7 @@ static void configurations_out_of_range_are_refused(void **)
     bad[3].meta_size = RF_META_SIZE_MAX + 1;
     bad[4].probe_timeout_ns = good.probe_interval_ns + 1;
     bad[5].vsn[0] = 0;
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(bad); i++) {
         struct rf_swim *other;
         struct rf_error err = {};
         assert_true(rf_swim_new(&bad[i], &out, 1, 1, &other, &err) < 0);

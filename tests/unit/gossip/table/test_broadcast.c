@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "gossip/table/broadcast.h"
 
 static struct rf_broadcast_queue queue;
@@ -103,7 +104,7 @@ static void broadcast_that_nobody_waits_for_is_sent_more_often_in_a_small_cluste
     assert_true(
         rf_broadcast_queue(&queue, rf_slice_text("m"), rf_slice_text("bye"), RF_BROADCAST_LEAVE));
     static const size_t sent[] = {2, 2, 1, 0};
-    for (size_t i = 0; i < sizeof(sent) / sizeof(sent[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(sent); i++) {
         struct rf_broadcast_sink sink = {.bytes = taken_bytes, .sizes = taken_sizes, .prefix = -1};
         (void)rf_broadcast_take(&queue, &limits, &sink);
         assert_int_equal(sink.count, sent[i]);
@@ -169,7 +170,7 @@ static void broadcast_limit_grows_with_the_digits_of_the_cluster(void **)
         size_t n;
         uint32_t limit;
     } cases[] = {{0, 0}, {1, 4}, {9, 4}, {10, 8}, {99, 8}, {100, 12}, {999, 12}, {1000, 16}};
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         assert_int_equal(rf_broadcast_transmit_limit(4, cases[i].n), cases[i].limit);
     }
 }

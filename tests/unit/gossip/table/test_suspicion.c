@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "gossip/table/suspicion.h"
 
 #define MS UINT64_C(1000000)
@@ -22,7 +23,7 @@ static void suspicion_times_follow_the_size_of_the_table(void **)
         uint64_t min_ms;
     } cases[] = {{1, 0, 4000},  {2, 0, 4000},   {3, 0, 4000},     {4, 2, 4000},  {10, 2, 4000},
                  {30, 2, 5908}, {100, 2, 8000}, {1000, 2, 12000}, {64, 2, 7224}, {2000, 2, 13204}};
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         struct rf_suspicion_params params = rf_suspicion_params(4, 6, 1000 * MS, cases[i].n);
         assert_int_equal(params.k, cases[i].k);
         assert_int_equal(params.min_ns, cases[i].min_ms * MS);

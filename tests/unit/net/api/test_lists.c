@@ -15,6 +15,7 @@
 #include <cmocka.h>
 
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/random.h"
 #include "net/api/api.h"
 #include "tests/support/sample_catalog.h"
@@ -206,7 +207,7 @@ static void a_list_that_reuses_bytes_equals_a_fresh_one_in_each_format(void **)
         for (unsigned count = 1 + below(3); count > 0; count--) {
             change_at_random();
         }
-        for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
+        for (size_t i = 0; i < RF_COUNTOF(lists); i++) {
             struct rf_rpc calls[2];
             const struct rf_buffer *reused = ask(&calls[0], &lists[i], &client);
             const struct rf_buffer *fresh = ask(&calls[1], &lists[i], nullptr);
@@ -342,7 +343,7 @@ static void a_list_in_parts_breaks_if_its_headers_would_be_untrue(void **)
         {alone, {.is_unavailable = true}, true},
         {alone, current, false},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         struct rf_rpc call;
         struct rf_writer text = {.pool = &pool};
         begin_targets(&call);

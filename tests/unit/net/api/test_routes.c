@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "net/base/scan.h"
 #include "net/protocol/detect.h"
 #include "net/protocol/http/http.h"
@@ -150,7 +151,7 @@ static void first_bytes_tell_the_version_of_http(void **)
         {"SSH-", nullptr},
         {"A ", nullptr},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         const struct rf_protocol *protocol;
         const size_t size = strlen(cases[i].bytes);
         assert_false(rf_detect((const uint8_t *)cases[i].bytes, size - 1, &protocol));
@@ -188,7 +189,7 @@ static void each_route_says_how_far_the_registry_can_be_trusted(void **)
     for (int cluster_state = RF_CLUSTER_ALONE; cluster_state <= RF_CLUSTER_UNAVAILABLE;
          cluster_state++) {
         set_cluster_state(cluster_state);
-        for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
+        for (size_t i = 0; i < RF_COUNTOF(routes); i++) {
             assert_has(get(routes[i][0]),
                        cluster_state == RF_CLUSTER_UNAVAILABLE ? " 503 " : " 200 ");
             assert_int_equal(strstr(heard, "\r\nregfast-stale: 1\r\n") != nullptr,
@@ -233,7 +234,7 @@ static void a_proxy_gets_only_current_answers_unless_it_allows_others(void **)
     };
     join("etcd", "a");
     rf_member_table_set_origin(table, "etcd", (struct rf_group_origin){.source = RF_MEMBER_ETCD});
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         assert_true(rf_member_table_set_freshness(table, cases[i].freshness));
         publish();
         assert_has(get_with("/v1/route/web?header=key&allow=stale", "Key: k\r\n"), cases[i].web);
@@ -472,7 +473,7 @@ static void lookups_go_on_while_buffers_are_too_short_for_lists(void **)
 static void a_busy_worker_answers_lookups_and_defers_the_rest(void **)
 {
     static const char *const targets[] = {"/v1/groups/web", "/v1/owners/big/k?n=400", "/metrics"};
-    for (size_t i = 0; i < sizeof(targets) / sizeof(targets[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(targets); i++) {
         context.is_busy = true;
         assert_has(get("/v1/match/big/k"), " 200 ");
         assert_has(get("/v1/owners/big/k"), " 200 ");

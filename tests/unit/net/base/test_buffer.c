@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "core/base/random.h"
 #include "net/base/buffer.h"
 
@@ -14,7 +15,7 @@ static void buffer_is_at_least_as_large_as_asked_for(void **)
 {
     struct rf_buffer_pool pool = {.size_max = 16U << 20};
     const size_t sizes[] = {1, 100, 4000, 4096, 5000, 65536, 65600, 100000, 1 << 20};
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(sizes); i++) {
         struct rf_buffer *buffer = rf_buffer_get(&pool, sizes[i]);
         assert_non_null(buffer);
         assert_true(rf_buffer_space(buffer) >= sizes[i]);

@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "net/rpc/router.h"
 
 static struct rf_server_counters counters;
@@ -37,7 +38,7 @@ static const struct rf_route *route(const char *target)
 {
     rf_rpc_set_target(&call, rf_slice_text(target));
     assert_true(rf_request_init(&request, &call, &context));
-    return rf_router_match(routes, sizeof(routes) / sizeof(routes[0]), &request);
+    return rf_router_match(routes, RF_COUNTOF(routes), &request);
 }
 
 static void end(void)
@@ -62,7 +63,7 @@ static void patterns_match_segments_and_the_rest_of_a_path(void **)
         {"/a/1", -1, nullptr, nullptr}, {"/ab", -1, nullptr, nullptr},
         {"/", -1, nullptr, nullptr},    {"?", -1, nullptr, nullptr},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         begin();
         assert_ptr_equal(route(cases[i].target),
                          cases[i].index < 0 ? nullptr : &routes[cases[i].index]);

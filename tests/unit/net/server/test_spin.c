@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "net/server/server.h"
 
 static struct rf_spin spin;
@@ -76,7 +77,7 @@ static void busy_poll_is_parsed_or_refused_by_name(void **)
     assert_int_equal(us, 1000000);
     const char *const wrong[] = {
         "", "1000001us", "50", "-1", "1x", "x", " 1", "99999999999999999999us", "4294967295us"};
-    for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(wrong); i++) {
         assert_true(rf_busy_poll_parse(wrong[i], &us, &err) < 0);
         assert_int_equal(us, 1000000);
         assert_non_null(strstr(err.text, "adaptive"));

@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "net/api/grpc/grpc.h"
 #include "net/api/routes.h"
 #include "net/protocol/binary/binary.h"
@@ -100,7 +101,7 @@ static void an_undeclared_access_is_refused_even_without_tokens(void **)
 static void a_filtered_list_skips_no_readable_group(void **)
 {
     static const char *const names[] = {"a", "aa", "ab", "aba", "b", "ba", "bb", "c", "ca", "s"};
-    constexpr int COUNT = sizeof(names) / sizeof(names[0]);
+    constexpr int COUNT = RF_COUNTOF(names);
     struct rf_member_table *table = sample_member_table();
     for (size_t i = 0; i < COUNT; i++) {
         if (i % 4 != 0) {

@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "net/service/lookup.h"
 #include "tests/support/sample_catalog.h"
 
@@ -34,7 +35,7 @@ static void results_follow_the_cluster_state(void **)
     };
     struct rf_member_table *table = sample_member_table();
     struct rf_catalog *catalog = sample_commit(table);
-    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(rows); i++) {
         catalog->freshness = rf_freshness_of((enum rf_cluster_state)i);
         assert_string_equal(find(catalog, "web", RF_NEED_OWNER), rows[i][0]);
         assert_string_equal(find(catalog, "gone", RF_NEED_MEMBERS), rows[i][0]);
@@ -70,7 +71,7 @@ static void each_group_waits_for_the_longest_ttl_of_its_running_members(void **)
         {.id = "a", .group = "long", .addr = "h:1", .weight = 1, .ttl_s = 3600},
     };
     struct rf_member_table *table = sample_member_table();
-    for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(members); i++) {
         assert_int_equal(rf_member_table_put(table, &members[i], nullptr), 1);
     }
     assert_true(

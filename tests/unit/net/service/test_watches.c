@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/catalog/member_table.h"
 #include "net/protocol/binary/watch.h"
 
@@ -327,7 +328,7 @@ static void group_with_many_watchers_takes_several_rounds_to_look_at(void **)
 static void what_is_published_during_a_look_is_told_once(void **)
 {
     const unsigned numbers[] = {0, 1, 2000, 9000, GROUPS - 1};
-    const size_t count = sizeof(numbers) / sizeof(numbers[0]);
+    const size_t count = RF_COUNTOF(numbers);
     for (unsigned rounds = 0; rounds < GROUPS / RF_WATCH_SCAN_ROUND_MAX + 2; rounds++) {
         const char *addr = rounds % 2 == 0 ? "b" : "c";
         change_group(5000, rounds % 2 == 0, "a");
@@ -357,7 +358,7 @@ static void what_is_published_during_a_look_is_told_once(void **)
 static void group_that_ends_during_a_look_is_told_to_have_ended(void **)
 {
     const unsigned numbers[] = {0, 1, 2000, 9000, GROUPS - 1};
-    const size_t count = sizeof(numbers) / sizeof(numbers[0]);
+    const size_t count = RF_COUNTOF(numbers);
     for (unsigned rounds = 0; rounds < GROUPS / RF_WATCH_SCAN_ROUND_MAX + 2; rounds++) {
         for (size_t i = 0; i < count; i++) {
             change_group(numbers[i], true, "a");

@@ -16,6 +16,7 @@
 #include <cmocka.h>
 
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 #include "core/base/thread.h"
 #include "core/os/file.h"
 #include "net/store/history_file.h"
@@ -279,7 +280,7 @@ static void a_full_disk_in_any_part_of_a_replacement_leaves_the_previous_file(vo
 {
     const size_t file_size = (size_t)status_of("history.log").st_size;
     const size_t sizes[] = {1, PART_SIZE / 2, 3 * PART_SIZE, file_size - PART_SIZE / 8};
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(sizes); i++) {
         const ino_t before = status_of("history.log").st_ino;
         failing_disk.full_size = sizes[i];
         failing_disk.stays_full = true;

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+#include "core/base/countof.h"
 #include "tools/common/options.h"
 
 #include <errno.h>
@@ -41,7 +42,7 @@ static const struct rf_option table[] = {
      .choices = engines, .default_value = "uring"},
     {"drain", "DURATION", "time", RF_OPTION_DURATION, .number = &drain_ms, .max = 60000},
 };
-static const struct rf_options options = {table, sizeof(table) / sizeof(table[0])};
+static const struct rf_options options = {table, RF_COUNTOF(table)};
 static struct rf_error err;
 static char *arguments[ARGUMENTS_MAX];
 static struct rf_options_given given;
@@ -181,7 +182,7 @@ static void options_choices_are_named_when_none_fits(void **)
 static void options_addresses_are_checked_and_left_as_written(void **)
 {
     static const char *const good[] = {"h:1", ":65535", "[::1]:80", "10.0.0.1:1", "h", "[::1]"};
-    for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(good); i++) {
         char line[64];
         snprintf(line, sizeof(line), "-s %s", good[i]);
         assert_int_equal(parse(line), 0);

@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+#include "core/base/countof.h"
 #include "tools/registry/config.h"
 
 #include <errno.h>
@@ -118,7 +119,7 @@ static void config_takes_empty_addresses_as_not_given(void **)
 static void config_takes_any_printable_id(void **)
 {
     static const char *const ids[] = {"app_registry_1", "a b/c:d@\"e\"", "größe"};
-    for (size_t i = 0; i < sizeof(ids) / sizeof(ids[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(ids); i++) {
         struct rf_registry_config config;
         struct rf_error err;
         assert_int_equal(parse(&config, &err, "-id", ids[i], nullptr), 0);
@@ -194,7 +195,7 @@ static void config_refuses_one_port_for_gossip_and_clients(void **)
         {"0.0.0.0:7000", "[::1]:7000", 0},
         {"127.0.0.1:0", "127.0.0.1:0", 0},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         struct rf_registry_config config;
         struct rf_error err;
         assert_int_equal(
@@ -255,7 +256,7 @@ static void advertised_address_is_made_of_advertise_addr_and_the_bound_port(void
         {":9800", nullptr, ":9800"}, /* gossip puts the host's address there */
         {"[::]:0", nullptr, "[::]:4321"},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         const struct rf_registry_config config = {.server.addr = cases[i].addr,
                                                   .advertise = cases[i].advertise};
         char text[RF_REGISTRY_ADDRESS_SIZE];

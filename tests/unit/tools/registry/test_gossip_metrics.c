@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "core/reconcile/reconciler.h"
 #include "net/service/counters.h"
 #include "net/service/info.h"
@@ -44,7 +45,7 @@ static void every_bounded_queue_and_buffer_shows_its_depth(void **)
                                          "gossip_streams",
                                          "gossip_stream_bytes"};
     rf_gossip_metrics_init(&metrics);
-    for (size_t i = 0; i < sizeof(gauges) / sizeof(gauges[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(gauges); i++) {
         const struct rf_counter_info *row = find(gauges[i]);
         if (row == nullptr || strcmp(rf_metric_families[row->family].type, "gauge") != 0) {
             fail_msg("%s", gauges[i]);

@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "core/base/random.h"
 #include "core/encoding/bytes.h"
 #include "net/api/dns/dns.h"
@@ -220,7 +221,7 @@ static void an_addr_without_a_host_has_no_record(void **)
     const char *addrs[] = {
         "http://10.0.0.1:80", "unix:/run/web", ":80", "0.0.0.0:80", "a..b:80", ".:80", "a=b:80",
         (LABEL_60 "abcd:80"), (NAME_253 "j")};
-    for (size_t i = 0; i < sizeof(addrs) / sizeof(addrs[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(addrs); i++) {
         add("web", addrs[i]);
         EXPECT("web.regfast", a, "OK; regfast SOA");
         EXPECT("web.regfast", srv, "OK; regfast SOA");
@@ -263,7 +264,7 @@ static void other_names_are_empty_unknown_or_refused(void **)
         "a=b.web.regfast",  "a.b.web.regfast",       "_._tcp.regfast",
         "web._tcp.regfast", "a.b._web._tcp.regfast", "_grpclb._tcp.web.regfast",
         "a.by-ip.regfast"};
-    for (size_t i = 0; i < sizeof(unknown) / sizeof(unknown[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(unknown); i++) {
         EXPECT(unknown[i], srv, "NXDOMAIN; regfast SOA");
         assert_int_equal(requests_with_code(&counters.requests, RF_CODE_NOT_FOUND), i + 1);
     }
@@ -391,7 +392,7 @@ static void wrong_queries_get_an_error_or_no_reply(void **)
     };
     add("web", "10.0.0.1:80");
     edns_size = 1232;
-    for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(changes); i++) {
         EXPECT("web.regfast", a, "OK; 10.0.0.1");
         query[changes[i].at] = changes[i].value;
         assert_string_equal(answer(), changes[i].reply);

@@ -15,6 +15,7 @@
 #include <cmocka.h>
 
 #include "core/base/clock.h"
+#include "core/base/countof.h"
 
 constexpr int TIMEOUT_MS = 60000;
 
@@ -87,7 +88,7 @@ static void health_follows_fall_and_rise(void **)
         {3, 1, "+ttt-ttt+", "...TEEET."},         {3, 1, "+-ttt", "...ET"},
         {1, 3, "+-++-+++", ".EEEEEE."},           {1, 3, "-+t+t+++", "N.TTTTT."},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         const struct rf_check_settings settings = {.fall = cases[i].fall, .rise = cases[i].rise};
         struct rf_health health = {};
         char seen[16] = "";
@@ -174,7 +175,7 @@ static void http_judges_answers_that_come_byte_by_byte(void **)
     };
     struct fixture fixture = fixture_begin(RF_CHECK_HTTP);
     assert_int_equal(listen(fixture.fd, 8), 0);
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         const int fd = take_request(&fixture);
         for (const char *c = cases[i][0]; *c != '\0'; c++) {
             if (rf_check_pollfd(&fixture.check).fd < 0) {
@@ -282,7 +283,7 @@ static void targets_are_read_or_refused(void **)
                                    {"http://[::1]:83/a/b", "::1 83 /a/b"}};
     char text[600];
     struct rf_check_target target;
-    for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(good); i++) {
         assert_int_equal(rf_check_target_parse(good[i][0], &service, &target, nullptr), 0);
         snprintf(text, sizeof(text), "%s %u %s", target.address.host, target.address.port,
                  target.path);
@@ -299,7 +300,7 @@ static void targets_are_read_or_refused(void **)
                                "http://a/b c",
                                "http://a/\r\nX:1",
                                text};
-    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(bad); i++) {
         assert_int_equal(rf_check_target_parse(bad[i], &service, &target, nullptr), -EINVAL);
     }
 }

@@ -14,6 +14,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "core/base/random.h"
 #include "net/protocol/binary/binary.h"
 #include "net/protocol/detect.h"
@@ -329,7 +330,7 @@ static void binary_match_names_the_owner_and_the_group_version(void **)
 static void binary_match_without_an_owner_is_not_found(void **)
 {
     const char *const groups[] = {"nobody", "gone", "we", "webb"};
-    for (size_t i = 0; i < sizeof(groups) / sizeof(groups[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(groups); i++) {
         stream_start();
         add_match(groups[i], "alice");
         converse_whole();
@@ -347,7 +348,7 @@ static void binary_answers_say_how_well_the_registry_hears_the_others(void **)
     stream_start();
     add_everything();
     converse(&other_replies, stream.data, stream.size, stream.size, REPLIES_SIZE);
-    for (size_t i = 0; i < sizeof(cluster_states) / sizeof(cluster_states[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cluster_states); i++) {
         const enum rf_cluster_state cluster_state = cluster_states[i];
         catalog->freshness = rf_freshness_of(cluster_state);
         converse_whole();
@@ -398,7 +399,7 @@ static void binary_runs_of_matches_answer_each_from_its_group(void **)
     struct rf_random random = {7};
     stream_start();
     for (size_t i = 0; i < COUNT;) {
-        const char *name = groups[rf_random_below(&random, sizeof(groups) / sizeof(groups[0]))];
+        const char *name = groups[rf_random_below(&random, RF_COUNTOF(groups))];
         size_t run = 1 + rf_random_below(&random, 2 * RF_PIPELINE_MAX + 10);
         for (; run > 0 && i < COUNT; run--, i++) {
             names[i] = name;
@@ -546,7 +547,7 @@ static void binary_info_has_facts_and_counters(void **)
     const char *const texts[][2] = {{"program_version", "1.2.3"}, {"digest", digest},
                                     {"engine", "epoll"},          {"engine_reason", "asked for"},
                                     {"placement", "v2"},          {"node", "node-1"}};
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(texts); i++) {
         assert_true(find_info(reply.entries, texts[i][0], &entry));
         assert_int_equal(entry.type, RF_WIRE_INFO_TEXT);
         assert_text(entry.value, texts[i][1]);
@@ -563,7 +564,7 @@ static void binary_info_has_facts_and_counters(void **)
                    {"requests_match", 1},
                    {"requests_info", 0},
                    {"latency_count", 3}};
-    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(numbers); i++) {
         assert_true(find_info(reply.entries, numbers[i].name, &entry));
         assert_int_equal(entry.type, RF_WIRE_INFO_U64);
         assert_int_equal(rf_load_le64(entry.value.data), numbers[i].value);
@@ -849,7 +850,7 @@ static void binary_byte_by_byte_equals_all_at_once(void **)
     expect_no_more();
     const size_t room = replies.size + RF_WIRE_REPLY_SIZE_MAX; /* for all replies at once */
     const size_t pieces[] = {1, 2, 7, 12, 13, 100, 1000, 4096};
-    for (size_t i = 0; i < sizeof(pieces) / sizeof(pieces[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(pieces); i++) {
         converse(&other_replies, stream.data, stream.size, pieces[i], room);
         assert_same_replies();
     }
@@ -883,7 +884,7 @@ static void binary_mixed_lookups_are_answered_and_counted_like_single_ones(void 
     converse(&replies, stream.data, stream.size, 1, SMALL_ROOM);
     const uint64_t keys_count = rf_counter_get(&counters.keys_matched);
     const size_t rooms[] = {1, 600, SMALL_ROOM, REPLIES_SIZE};
-    for (size_t i = 0; i < sizeof(rooms) / sizeof(rooms[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(rooms); i++) {
         converse(&other_replies, stream.data, stream.size, stream.size, rooms[i]);
         assert_same_replies();
         assert_int_equal(rf_counter_get(&counters.keys_matched), keys_count);
@@ -929,7 +930,7 @@ static void binary_output_in_any_room_equals_all_at_once(void **)
     add_everything();
     converse_whole();
     const size_t rooms[] = {1, 16, 100, 531, 5000, 65535, 65536, 100000};
-    for (size_t i = 0; i < sizeof(rooms) / sizeof(rooms[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(rooms); i++) {
         converse(&other_replies, stream.data, stream.size, stream.size, rooms[i]);
         assert_same_replies();
     }

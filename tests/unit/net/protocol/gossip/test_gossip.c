@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "gossip/codec/message.h"
 #include "net/protocol/detect.h"
 #include "tests/support/vectors.h"
@@ -30,7 +31,7 @@ static void gossip_that_joins_is_known_by_its_first_bytes(void **)
         {"live-stream-label-join-request", RF_GOSSIP_FIRST_ENCRYPTED},
         {"live-stream-label-enc-join-request", RF_GOSSIP_FIRST_ENCRYPTED},
     };
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(cases); i++) {
         const struct vector *vector = vectors_find(cases[i].name);
         assert_int_equal(rf_gossip_first(vector->data, 1), RF_GOSSIP_FIRST_MORE);
         assert_int_equal(rf_gossip_first(vector->data, RF_GOSSIP_FIRST_SIZE_MAX), cases[i].kind);
@@ -49,7 +50,7 @@ static void gossip_is_not_what_other_protocols_begin_with(void **)
         "GET / HTTP/1.1", "PRI * HTTP/2.0", "\x16\x03\x01\x02\x01\x01",
         "\nquit\n\n\n\n", "\x06\x01",
     };
-    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(others); i++) {
         const uint8_t *data = (const uint8_t *)others[i];
         assert_int_equal(rf_gossip_first(data, strlen(others[i])), RF_GOSSIP_FIRST_OTHER);
     }

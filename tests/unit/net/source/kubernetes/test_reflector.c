@@ -2,6 +2,7 @@
  *
  * List, watch and probe, against the behaviour of the API server of Kubernetes 1.34.3.
  */
+#include "core/base/countof.h"
 #include "rig.h"
 
 #define WATCH_FROM "watch=true&allowWatchBookmarks=true&timeoutSeconds=30&resourceVersion="
@@ -180,7 +181,7 @@ static void test_another_answer_is_no_empty_list(void **)
         "{'kind':'EndpointSliceList','metadata':{'resourceVersion':'1'}}",
         "{'kind':'Status','metadata':{'resourceVersion':'1'},'items':[]}",
         PAGE(1, ",'continue':7", "")};
-    for (size_t i = 0; i < sizeof(answers) / sizeof(answers[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(answers); i++) {
         answer(DATA, answers[i]);
         assert_false(status().has_listed);
         assert_has(status().failure, "the response is not");
@@ -190,7 +191,7 @@ static void test_another_answer_is_no_empty_list(void **)
 static void test_a_broken_event_causes_a_list(void **)
 {
     static const char *const events[] = {"text\n", "{}\n", EVENT("RENAMED", "{}"), "{'type':"};
-    for (size_t i = 0; i < sizeof(events) / sizeof(events[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(events); i++) {
         list_and_watch(ONE_POD);
         receive(DATA, events[i]);
         end(DATA, 200, nullptr);

@@ -15,6 +15,7 @@
 
 #include <cmocka.h>
 
+#include "core/base/countof.h"
 #include "core/base/text.h"
 #include "core/value/record.h"
 #include "stores.h"
@@ -287,7 +288,7 @@ static const struct scenario {
 };
 /* clang-format on */
 
-constexpr int SCENARIOS_COUNT = sizeof(scenarios) / sizeof(scenarios[0]);
+constexpr int SCENARIOS_COUNT = RF_COUNTOF(scenarios);
 
 static const struct store *store;
 
@@ -441,7 +442,7 @@ static void a_reconnection_shares_the_listed_lease_at_every_registry(void **)
         (void)rf_record_retain(&first[at]->member); /* as the catalog does */
     }
     const struct step moves[] = {{.sequence = 3}, {.sequence = 4, .at = B}, {.sequence = 5}};
-    for (size_t i = 0; i < sizeof(moves) / sizeof(moves[0]); i++) {
+    for (size_t i = 0; i < RF_COUNTOF(moves); i++) {
         put_embedded(moves[i]);
         for (int at = 0; at < REGISTRIES_COUNT; at++) {
             assert_ptr_equal(listed_lease(at), first[at]);
