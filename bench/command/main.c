@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -362,7 +363,7 @@ static int parse_numbers(const char *name, const char *text, uint64_t max, uint6
         }
         char one[24];
         size_t size = strcspn(at, ",");
-        snprintf(one, sizeof(one), "%.*s", (int)(size < 20 ? size : 20), at);
+        snprintf(one, sizeof(one), "%.*s", (int)MIN(size, 20), at);
         int code = rf_options_parse_number(name, one, 0, max, &ret_numbers[count], err);
         if (code < 0) {
             return code;

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "bench/command/command.h"
@@ -44,7 +45,7 @@ static int parse_rows(const char *text, uint32_t *ret_rows, struct rf_error *err
         if (row == RF_BENCH_ROWS) {
             return rf_error_set(err, -EINVAL,
                                 "option -rows: unknown row '%.*s'; see regfast bench scale --help",
-                                (int)(size < 40 ? size : 40), at);
+                                (int)MIN(size, 40), at);
         }
         *ret_rows |= 1U << row;
         at = at[size] == ',' ? at + size + 1 : nullptr;

@@ -259,7 +259,7 @@ static void watch(struct run *run)
             run->first = take_sample(run);
         }
         uint64_t left_ns = run->shared.stop_ns - now_ns;
-        rf_clock_sleep(left_ns < TICK_NS ? left_ns : TICK_NS);
+        rf_clock_sleep(MIN(left_ns, TICK_NS));
         if (rf_bench_is_interrupted()) {
             run->shared.stop_ns = rf_earlier(run->shared.stop_ns, rf_clock_ns());
             break;

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/encoding/bytes.h"
 #include "core/wire/wire.h"
@@ -257,7 +258,7 @@ static size_t skip_right_matches(struct reader *reader, const uint8_t *data, siz
 /* Size of the line at `at`, including CR LF; 0 if incomplete; RF_EMALFORMED if too long. */
 static ptrdiff_t line_size(const uint8_t *at, size_t size, struct rf_error *err)
 {
-    const uint8_t *end = memchr(at, '\n', size < TEXT_LINE_MAX ? size : TEXT_LINE_MAX);
+    const uint8_t *end = memchr(at, '\n', MIN(size, TEXT_LINE_MAX));
     if (end == nullptr) {
         return size < TEXT_LINE_MAX
                    ? 0
@@ -313,7 +314,7 @@ static ptrdiff_t read_text(struct reader *reader, const uint8_t *at, size_t size
              (size_t)rest - 2);
     }
     next(reader);
-    return head_size + (rest < 0 ? 0 : rest);
+    return head_size + MAX(0, rest);
 }
 
 static size_t skip_right_values(struct reader *reader, const uint8_t *data, size_t size)
@@ -358,7 +359,7 @@ static long body_size_of(const char *head)
 /* Returns the size of the reply at `at`, 0 if it is incomplete, or RF_EMALFORMED. */
 static ptrdiff_t read_http(struct reader *reader, const uint8_t *at, size_t size)
 {
-    const uint8_t *end = memmem(at, size < HTTP_HEAD_MAX ? size : HTTP_HEAD_MAX, "\r\n\r\n", 4);
+    const uint8_t *end = memmem(at, MIN(size, HTTP_HEAD_MAX), "\r\n\r\n", 4);
     if (end == nullptr) {
         return size < HTTP_HEAD_MAX
                    ? 0

@@ -139,7 +139,7 @@ static void send_due(struct loop *loop, uint32_t index, uint64_t now_ns)
     const struct rf_bench_workload *workload = loop->workload;
     while (!connection->is_lost && !rf_bench_io_is_sending(loop->io, index)) {
         uint64_t limit = connection->answered + loop->config->depth;
-        uint64_t until = connection->due < limit ? connection->due : limit;
+        uint64_t until = MIN(connection->due, limit);
         uint64_t count = loop->has_given_up ? 0 : until - connection->sent;
         uint64_t in_row = workload->requests_count - connection->send_position;
         if (count > in_row) {
@@ -177,7 +177,7 @@ static void schedule(struct loop *loop, uint64_t now_ns)
 {
     uint32_t count = loop->thread->connections_count;
     uint64_t last_ns = loop->thread->shared->stop_ns - 1;
-    last_ns = now_ns < last_ns ? now_ns : last_ns;
+    last_ns = MIN(now_ns, last_ns);
     RF_ASSERT(count > 0);
     uint64_t due_ns;
     while ((due_ns = rf_bench_due_ns(&loop->schedule, loop->scheduled)) <= last_ns) {
@@ -220,7 +220,7 @@ static void record_batches(struct loop *loop, struct connection *connection, uin
     while (number < end) {
         RF_ASSERT(connection->batch_first != connection->batch_end);
         const struct batch *batch = &connection->batches[connection->batch_first];
-        uint64_t until = batch->end < end ? batch->end : end;
+        uint64_t until = MIN(batch->end, end);
         if (loop->is_measuring || loop->is_stopping) {
             rf_histogram_add(&loop->latencies, end_ns - batch->sent_ns, until - number);
         }
@@ -459,7 +459,7 @@ static uint64_t wait_ns(const struct loop *loop, uint64_t now_ns, uint64_t until
             return 0;
         }
         to_due_ns -= SPIN_BELOW_NS;
-        left_ns = to_due_ns < left_ns ? to_due_ns : left_ns;
+        left_ns = MIN(to_due_ns, left_ns);
     }
     return left_ns;
 }

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/random.h"
@@ -55,7 +56,7 @@ void rf_bench_draw_uniform(uint32_t *draws, size_t draws_count, uint32_t keys_co
 {
     struct rf_random random = {seed};
     for (size_t done = 0; done < draws_count; done += keys_count) {
-        size_t count = draws_count - done < keys_count ? draws_count - done : keys_count;
+        size_t count = MIN(draws_count - done, keys_count);
         /* Inside-out Fisher-Yates shuffle. The last permutation may be truncated. */
         for (uint32_t number = 0; number < keys_count; number++) {
             uint64_t place = rf_random_below(&random, number + 1);
@@ -321,7 +322,7 @@ int rf_bench_workload_init(struct rf_bench_workload *workload,
     uint32_t per_request = config->keys_per_request;
     uint32_t draws_min =
         config->zipf_exponent > 0 ? RF_BENCH_ZIPF_DRAWS_MIN : RF_BENCH_UNIFORM_DRAWS_MIN;
-    uint32_t draws_count = config->keys_count > draws_min ? config->keys_count : draws_min;
+    uint32_t draws_count = MAX(config->keys_count, draws_min);
     workload->requests_count = (draws_count + per_request - 1) / per_request;
     static const uint32_t zeros[RF_WIRE_KEYS_MAX];
     uint8_t probe[RF_WIRE_REQUEST_SIZE_MAX];

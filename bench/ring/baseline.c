@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 
 constexpr int HUGE_PAGE_SIZE = 2 * 1024 * 1024;
 constexpr int CACHE_LINE_SIZE = 64;
@@ -136,7 +137,7 @@ int baseline_max_over_mean(const struct baseline *baseline, size_t members_count
         shares[baseline->owners[i]] += arc;
     }
     for (size_t i = 0; i < members_count; i++) {
-        max = shares[i] > max ? shares[i] : max;
+        max = MAX(shares[i], max);
     }
     free(shares);
     *ret_ratio = max * (double)members_count;

@@ -185,7 +185,7 @@ static double time_tail(struct subject *subject, size_t count)
         const uint64_t start_ns = rf_clock_ns();
         sink = run_line(subject, subject->next_key++, 1);
         const uint64_t ns = rf_clock_ns() - start_ns;
-        counts[ns < TAIL_NS_MAX ? ns : TAIL_NS_MAX]++;
+        counts[MIN(ns, TAIL_NS_MAX)]++;
     }
     size_t ns = TAIL_NS_MAX;
     for (size_t slower = 0; slower <= count / TAIL_SHARE && ns > 0; slower += counts[ns]) {

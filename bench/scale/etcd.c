@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "bench/scale/cluster.h"
@@ -100,7 +101,7 @@ static ssize_t on_request_wanted(nghttp2_session *http2, int32_t stream, uint8_t
     if (left == 0 && is_stream(call)) {
         return NGHTTP2_ERR_DEFERRED;
     }
-    size = size < left ? size : left;
+    size = MIN(size, left);
     memcpy(out, call->request + call->sent_size, size);
     call->sent_size += size;
     if (size == left && !is_stream(call)) {

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "bench/ring/microbench.h"
@@ -363,7 +364,7 @@ static void measure_watchers(struct run *run)
         change_port(run);
         await_watchers(run, run->config->watchers);
         const uint64_t took_ns = rf_clock_ns() - start_ns;
-        longest_ns = took_ns > longest_ns ? took_ns : longest_ns;
+        longest_ns = MAX(took_ns, longest_ns);
         await_writes(run);
         used_ns += extra_cpu_ns(run, rest_cpus) - before_ns;
     }

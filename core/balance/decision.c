@@ -2,6 +2,7 @@
 #include "core/balance/decision.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 constexpr int ENABLED_MAX = 64; /* by one decision, because remembered loads may be outdated */
 
@@ -129,7 +130,7 @@ static size_t choose_enabled(struct rf_decision *decision, uint32_t *ret_numbers
         const struct rf_decision_point *point = &decision->points[i];
         const struct rf_load_report *peer = &decision->peers[point->peer].report;
         /* An average point has about the load of one unit of weight. */
-        const double after = load + (point->load > decision->mean ? point->load : decision->mean);
+        const double after = load + MAX(point->load, decision->mean);
         if (point->is_disabled && after <= fair &&
             after / decision->weight <= peer->load / peer->weight) {
             load = after;

@@ -10,6 +10,7 @@
 #pragma once
 
 #include <stdint.h>
+#include <sys/param.h>
 #include <time.h>
 
 constexpr uint64_t RF_MS = 1'000'000;
@@ -41,7 +42,7 @@ uint64_t rf_pace_ns(uint64_t ready_ns, uint64_t now_ns, uint64_t cost_ns);
 /* The earlier of two readings of the same clock. */
 static inline uint64_t rf_earlier(uint64_t a_ns, uint64_t b_ns)
 {
-    return a_ns < b_ns ? a_ns : b_ns;
+    return MIN(a_ns, b_ns);
 }
 
 /* The timeout for poll(2) that ends at `deadline_ns`, rounded up; -1 if that is UINT64_MAX. */

@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* data == NULL (with size 0) means absent, for protocols that distinguish that from empty. */
 struct rf_slice {
@@ -43,7 +44,7 @@ static inline bool rf_slice_equal_text(struct rf_slice a, const char *text)
 /* Lexicographic order by bytes; a prefix sorts first. Returns <0, 0 or >0, like memcmp. */
 static inline int rf_slice_compare(struct rf_slice a, struct rf_slice b)
 {
-    const size_t shorter = a.size < b.size ? a.size : b.size;
+    const size_t shorter = MIN(a.size, b.size);
     const int order = shorter > 0 ? memcmp(a.data, b.data, shorter) : 0;
     return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
 }

@@ -5,6 +5,7 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "core/base/clock.h"
@@ -27,7 +28,7 @@ void rf_thread_each(void *(*run)(void *item), void *items, size_t count, size_t 
     bool has_thread[AT_ONCE];
     for (size_t first = 0; first < count; first += AT_ONCE) {
         char *item = (char *)items + first * size;
-        const size_t now = count - first < AT_ONCE ? count - first : AT_ONCE;
+        const size_t now = MIN(count - first, AT_ONCE);
         for (size_t i = 0; i < now; i++) {
             has_thread[i] = rf_thread_start(&threads[i], run, item + i * size) == 0;
         }

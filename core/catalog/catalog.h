@@ -29,6 +29,7 @@
 #include <stdatomic.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/param.h>
 
 #include "core/base/error.h"
 #include "core/catalog/freshness.h"
@@ -372,7 +373,7 @@ static inline enum rf_cluster_state rf_catalog_source_state(const struct rf_cata
     }
     /* The group's marks come from the other registries. */
     const enum rf_cluster_state own = rf_freshness_state(*freshness, RF_WAIT_S_MIN);
-    return own < RF_CLUSTER_STALE ? own : RF_CLUSTER_STALE;
+    return MIN(own, RF_CLUSTER_STALE);
 }
 
 /* The state of a group. NULL gives the registry's own state, which applies to unknown groups. */

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
@@ -183,8 +184,7 @@ static void add_tombstone(struct tombstones *all, struct rf_group *group,
 /* Returns false if out of memory. */
 static bool store_tombstones(const struct tombstones *all, struct rf_group_block *block)
 {
-    const size_t count =
-        all->added_count < RF_TOMBSTONES_MAX ? all->added_count : RF_TOMBSTONES_MAX;
+    const size_t count = MIN(all->added_count, RF_TOMBSTONES_MAX);
     size_t size = sizeof(struct rf_tombstones) + count * sizeof(struct rf_tombstone);
     for (size_t i = 0; i < count; i++) {
         size += rf_text_size(all->ring[i].id);

@@ -11,6 +11,7 @@
 
 #include <stdint.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/value/member.h"
 
@@ -151,10 +152,10 @@ static inline struct rf_freshness rf_freshness_of(enum rf_cluster_state state)
 /* The freshness that gives each group the worse of its two states. */
 static inline struct rf_freshness rf_freshness_worst(struct rf_freshness a, struct rf_freshness b)
 {
-    const uint8_t a_s = a.alone_s > a.current_s ? a.alone_s : a.current_s;
-    const uint8_t b_s = b.alone_s > b.current_s ? b.alone_s : b.current_s;
-    const uint8_t alone_s = a_s < b_s ? a_s : b_s;
-    const uint8_t current_s = a.current_s < b.current_s ? a.current_s : b.current_s;
+    const uint8_t a_s = MAX(a.alone_s, a.current_s);
+    const uint8_t b_s = MAX(b.alone_s, b.current_s);
+    const uint8_t alone_s = MIN(a_s, b_s);
+    const uint8_t current_s = MIN(a.current_s, b.current_s);
     struct rf_freshness worst = {.current_s = current_s,
                                  .alone_s = alone_s > current_s ? alone_s : 0,
                                  .resumed_waits = a.resumed_waits & b.resumed_waits,
@@ -164,9 +165,7 @@ static inline struct rf_freshness rf_freshness_worst(struct rf_freshness a, stru
                                  .has_unpublished = a.has_unpublished || b.has_unpublished,
                                  .awaits_hold = a.awaits_hold || b.awaits_hold};
     for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
-        worst.external_states[i] = a.external_states[i] > b.external_states[i]
-                                       ? a.external_states[i]
-                                       : b.external_states[i];
+        worst.external_states[i] = MAX(a.external_states[i], b.external_states[i]);
         worst.namespaces[i] = a.namespaces[i] != nullptr ? a.namespaces[i] : b.namespaces[i];
         worst.stale_namespaces[i] = a.stale_namespaces[i] | b.stale_namespaces[i];
     }

@@ -303,7 +303,7 @@ static struct page *unshare_page(struct rf_group_ring *ring, size_t number)
     *page = (struct page){.refs = 1, .count = count};
     if (old != nullptr) {
         struct rf_wire_owner_short *owners = (void *)(page + 1);
-        const size_t kept_count = old->count < count ? old->count : count;
+        const size_t kept_count = MIN(old->count, count);
         page->serial = old->serial;
         memcpy(page->members, old->members, sizeof(page->members));
         memcpy(owners, ring->owners[number], kept_count * sizeof(owners[0]));
@@ -537,7 +537,7 @@ float rf_group_share_max(const struct rf_group *group)
     for (size_t slot = 0; group->ring != nullptr && slot < rf_ring_slots_count(group->ring);
          slot++) {
         const float share = share_of(group->ring, (uint16_t)slot);
-        most = share > most ? share : most;
+        most = MAX(share, most);
     }
     return most;
 }

@@ -139,7 +139,7 @@ static struct slot slot_of(struct rf_tree *child)
 {
     struct slot slot = {.child = child};
     for (size_t i = 0; i < child->count; i++) {
-        slot.value = child->slots[i].value > slot.value ? child->slots[i].value : slot.value;
+        slot.value = MAX(child->slots[i].value, slot.value);
     }
     return slot;
 }

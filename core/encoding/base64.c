@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <limits.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <openssl/evp.h>
 
@@ -38,7 +39,7 @@ int rf_base64_decode(const char *text, size_t text_size, void *ret_data, size_t 
         if (EVP_DecodeBlock(group, (const unsigned char *)text, 4) < 1) {
             return -EINVAL;
         }
-        memcpy((uint8_t *)ret_data + used, group, size - used < 3 ? size - used : 3);
+        memcpy((uint8_t *)ret_data + used, group, MIN(size - used, 3));
     }
     return (int)size;
 }

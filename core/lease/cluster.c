@@ -634,9 +634,7 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
     own->is_complete = own->is_heard = true;
     leases->timers_step = time.now_ns / (RF_LEASES_TICK_MS * RF_MS);
     leases->settings = config->settings;
-    leases->stamp = config->settings.size.stamp > config->settings.panic_threshold.stamp
-                        ? config->settings.size.stamp
-                        : config->settings.panic_threshold.stamp;
+    leases->stamp = MAX(config->settings.size.stamp, config->settings.panic_threshold.stamp);
     /* Assume the largest cluster until gossip reports, so that no majority is assumed too early. */
     leases->size_estimate = RF_LEASES_SIZE_MAX;
     leases->saved_ms = config->saved_ms;

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/text.h"
 #include "core/lease/codec.h"
@@ -177,7 +178,7 @@ bool rf_leases_merge_mark(struct rf_leases *leases, const struct rf_mark_record 
     if (!rf_mark_is_valid(mark) || record->stamp >= RF_LEASE_NUMBER_MAX) {
         return true;
     }
-    leases->stamp = record->stamp > leases->stamp ? record->stamp : leases->stamp;
+    leases->stamp = MAX(record->stamp, leases->stamp);
     const uint64_t remaining_ns = rf_earlier(record->remaining_ms, TOMBSTONE_NS / RF_MS) * RF_MS;
     struct entry *entry = find(leases, mark);
     const int order = entry != nullptr ? compare(record, entry) : 1;

@@ -390,9 +390,9 @@ struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_
     leases->own_leases_count += is_own_lease(leases, record);
     leases->own_tombstones_count += is_own_tombstone(leases, record);
     const uint32_t ttl_s = rf_lease_ttl_s(&record->value);
-    table->ttl_max_s = ttl_s > table->ttl_max_s ? ttl_s : table->ttl_max_s;
+    table->ttl_max_s = MAX(ttl_s, table->ttl_max_s);
     table->ttl_bits[ttl_s / 64] |= UINT64_C(1) << ttl_s % 64;
-    table->keep_until_ns = deadline_ns > table->keep_until_ns ? deadline_ns : table->keep_until_ns;
+    table->keep_until_ns = MAX(deadline_ns, table->keep_until_ns);
     return record;
 }
 
@@ -699,8 +699,8 @@ static bool has_ttl(const struct rf_lease_table *table, int64_t low, int64_t hig
  * lease's member is queued for merging. */
 static void set_lapsed(struct rf_leases *leases, struct rf_lease_table *table, uint32_t lapsed_s)
 {
-    const uint32_t low = lapsed_s < table->lapsed_s ? lapsed_s : table->lapsed_s;
-    const uint32_t high = lapsed_s < table->lapsed_s ? table->lapsed_s : lapsed_s;
+    const uint32_t low = MIN(lapsed_s, table->lapsed_s);
+    const uint32_t high = MAX(table->lapsed_s, lapsed_s);
     table->lapsed_s = lapsed_s;
     if (!has_ttl(table, low, high) && !has_ttl(table, (int64_t)low - RF_LEASES_DEPARTED_S,
                                                (int64_t)high - RF_LEASES_DEPARTED_S)) {

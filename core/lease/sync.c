@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/search.h"
 #include "core/base/text.h"
@@ -381,7 +382,7 @@ static void adopt_panic_threshold(struct rf_leases *leases, struct rf_lease_pani
     if (theirs.stamp > own->stamp ||
         (theirs.stamp == own->stamp && theirs.percent > own->percent)) {
         *own = theirs;
-        leases->stamp = theirs.stamp > leases->stamp ? theirs.stamp : leases->stamp;
+        leases->stamp = MAX(theirs.stamp, leases->stamp);
     }
 }
 
@@ -394,9 +395,7 @@ static int receive_marks(struct rf_leases *leases, struct rf_lease_table *peer,
             return rf_error_set(err, -ENOMEM, "out of memory for a peer's drain, weight or pin");
         }
     }
-    peer->received_marks_version = drains->version > peer->received_marks_version
-                                       ? drains->version
-                                       : peer->received_marks_version;
+    peer->received_marks_version = MAX(drains->version, peer->received_marks_version);
     return 0;
 }
 
@@ -445,7 +444,7 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
     receive_votes(leases, peer, status);
     peer->digest = status->digest;
     peer->agreed_ns = peer->digest == leases->digest ? leases->time.now_ns : peer->agreed_ns;
-    leases->stamp = peer->size.stamp > leases->stamp ? peer->size.stamp : leases->stamp;
+    leases->stamp = MAX(peer->size.stamp, leases->stamp);
     if (status->secret.len == sizeof(leases->secret.bytes) &&
         memcmp(status->secret.data, leases->secret.bytes, status->secret.len) > 0) {
         memcpy(leases->secret.bytes, status->secret.data, status->secret.len);
@@ -549,9 +548,9 @@ static int receive_records(struct rf_leases *leases, struct rf_lease_table *tabl
                                                      deadline_ns) == nullptr) {
             return rf_error_set(err, -ENOMEM, "out of memory for a peer's lease");
         }
-        leases->stamp = value->stamp > leases->stamp ? value->stamp : leases->stamp;
+        leases->stamp = MAX(value->stamp, leases->stamp);
     }
-    table->version = changes->to > table->version ? changes->to : table->version;
+    table->version = MAX(changes->to, table->version);
     return 0;
 }
 
@@ -589,7 +588,7 @@ static void receive_heartbeat(struct rf_leases *leases, struct rf_lease_stream *
     if (changes->heartbeat > table->heartbeat) {
         const int64_t at_ns = (int64_t)leases->time.now_ns - (int64_t)(changes->age_ms * RF_MS);
         table->heartbeat = changes->heartbeat;
-        table->heartbeat_ns = at_ns > table->heartbeat_ns ? at_ns : table->heartbeat_ns;
+        table->heartbeat_ns = MAX(at_ns, table->heartbeat_ns);
     }
     table->has_left |= changes->has_left != 0;
     if (table == stream->table) {

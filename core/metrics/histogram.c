@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "core/metrics/histogram.h"
 
+#include <sys/param.h>
+
 #include "core/base/assert.h"
 
 /* Bucket i, with shift = max(i / 128 - 1, 0), holds the 2^shift values from (i - shift * 128) <<
@@ -113,7 +115,7 @@ uint64_t rf_histogram_quantile_ns(const struct rf_histogram *histogram, uint32_t
         seen += rf_counter_get(&histogram->buckets[i]);
         if (seen >= rank) {
             const uint64_t high = bucket_high(i);
-            return high < max_ns ? high : max_ns;
+            return MIN(high, max_ns);
         }
     }
     return max_ns; /* over the range, or empty */

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "core/base/text.h"
 #include "core/encoding/address.h"
@@ -215,7 +216,7 @@ struct label {
 
 static void label_init(struct label *label, const char *text, size_t size, const char *separator)
 {
-    char *end = mempcpy(label->text, text, size < RF_NAME_SIZE_MAX ? size : RF_NAME_SIZE_MAX);
+    char *end = mempcpy(label->text, text, MIN(size, RF_NAME_SIZE_MAX));
     label->stem_size = (size_t)(stpcpy(end, separator) - label->text);
 }
 

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/countof.h"
@@ -282,7 +283,7 @@ static struct weights weigh(const struct rf_weighted_member *members, size_t mem
         if (members[i].weight > 0) {
             weights.count++;
             weights.sum += members[i].weight;
-            weights.min = members[i].weight < weights.min ? members[i].weight : weights.min;
+            weights.min = MIN(members[i].weight, weights.min);
         }
     }
     return weights;
@@ -315,7 +316,7 @@ static uint64_t count_member(struct rf_placement_spec spec, uint32_t weight,
     case RF_PLACEMENT_HAPROXY_3_0:
     case RF_PLACEMENT_HAPROXY_ADDR:
     case RF_PLACEMENT_HAPROXY_ADDR_PORT:
-        return 16 * (uint64_t)(weight < HAPROXY_WEIGHT_MAX ? weight : HAPROXY_WEIGHT_MAX);
+        return 16 * (uint64_t)MIN(weight, HAPROXY_WEIGHT_MAX);
     case RF_PLACEMENT_RING_HASH:
         break;
     }
@@ -357,7 +358,7 @@ static int count_ring_hash(const struct rf_weighted_member *members, size_t memb
 
     double share_min = all->min / (double)all->sum;
     double size = round_up(share_min * RING_HASH_SIZE_MIN) / share_min;
-    size = size < RING_HASH_SIZE_MAX ? size : RING_HASH_SIZE_MAX;
+    size = MIN(size, RING_HASH_SIZE_MAX);
     double due = 0;
     for (size_t i = 0; i < members_count; i++) {
         /* volatile: a fused multiply-add would round differently on some CPUs. */

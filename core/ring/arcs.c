@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/ring/line.h"
 #include "core/ring/points.h"
@@ -272,7 +273,7 @@ static bool find_moves(const struct rf_ring *before, const struct rf_ring *after
     struct walk new_walk = {};
     bool is_ok = walk_begin(&old_walk, before) && walk_begin(&new_walk, after);
     for (unsigned __int128 first = 0; is_ok && first < RF_RING_POSITIONS;) {
-        uint64_t last = old_walk.last < new_walk.last ? old_walk.last : new_walk.last;
+        uint64_t last = MIN(old_walk.last, new_walk.last);
         uint16_t from = old_walk.slot;
         uint16_t to = new_walk.slot;
         cut_at_pin(before, (uint64_t)first, &last, &from);
@@ -492,7 +493,7 @@ static void find_point(const struct rf_ring *ring, uint64_t stored,
          first += CHUNK_POINTS) {
         uint64_t chunk[CHUNK_POINTS];
         uint32_t left = member->replicas - first;
-        uint32_t count = left < CHUNK_POINTS ? left : CHUNK_POINTS;
+        uint32_t count = MIN(left, CHUNK_POINTS);
         rf_placement_points(ring->placement, rf_ring_member_hash_key(member), first, count, chunk);
         for (uint32_t i = 0; i < count; i++) {
             if (stored - chunk[i] < stored - location->point) {

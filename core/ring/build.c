@@ -12,6 +12,7 @@
 #include "core/ring/build.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/ring/line.h"
 #include "core/ring/points.h"
@@ -160,7 +161,7 @@ static int build_init(struct rf_ring_builder *build, struct rf_ring *ring, struc
 static uint64_t sector_end(const struct rf_ring_builder *build, uint64_t first_line)
 {
     const uint64_t end = first_line + SECTOR_LINES;
-    return end < build->lines_count ? end : build->lines_count;
+    return MIN(end, build->lines_count);
 }
 
 /* Computes prefix sums of the counts and allocates the lines. Returns false if out of memory. */
@@ -179,7 +180,7 @@ static bool allocate_lines(struct rf_ring_builder *build)
     size_t count_max = 1;
     for (uint64_t k = 0; k < build->lines_count; k += SECTOR_LINES) {
         const size_t count = starts[sector_end(build, k)] - starts[k];
-        count_max = count > count_max ? count : count_max;
+        count_max = MAX(count, count_max);
         fits_in_lines &= starts[k] * sizeof(struct record) <= k * RF_RING_LINE_SIZE;
         build->nexts[k / SECTOR_LINES] = starts[k];
     }

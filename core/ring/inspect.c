@@ -2,6 +2,8 @@
  *
  * inspect.c - accessors and invariant checks.
  */
+#include <sys/param.h>
+
 #include "core/ring/ring.h"
 
 #include "core/ring/line.h"
@@ -76,7 +78,7 @@ static void check_member(const struct rf_ring *ring, size_t slot, struct sums *s
     for (uint32_t done = 0; done < member->replicas; done += CHUNK_POINTS) {
         uint64_t hashes[CHUNK_POINTS];
         const uint32_t left = member->replicas - done;
-        const uint32_t count = left < CHUNK_POINTS ? left : CHUNK_POINTS;
+        const uint32_t count = MIN(left, CHUNK_POINTS);
         rf_placement_points(ring->placement, rf_ring_member_hash_key(member), done, count, hashes);
         for (uint32_t i = 0; i < count; i++) {
             sums->points += rf_disabled_has(disabled, done + i) ? 0 : hashes[i] * factor_of(slot);
@@ -94,7 +96,7 @@ static void check_line(const struct rf_ring *ring, uint64_t k, struct rf_ring_po
     const uint16_t follower = rf_ring_line_follower(ring, k);
     RF_ASSERT(count > 0 || rf_ring_row(ring, k).cold->next_line == rf_ring_line_next(ring, k));
     RF_ASSERT(rf_ring_line_count(ring, rf_ring_line_next(ring, k)) > 0);
-    RF_ASSERT(line->points_count == (count < UINT16_MAX ? count : UINT16_MAX));
+    RF_ASSERT(line->points_count == MIN(count, UINT16_MAX));
     RF_ASSERT(follower == rf_ring_line_first(ring, (k + 1) % ring->lines_count));
     for (size_t i = 0; i < count; i++) {
         const struct rf_ring_cursor cursor = {k, i};

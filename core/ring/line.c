@@ -10,6 +10,7 @@
 #include "core/ring/line.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 /* ---- one point ---- */
 
@@ -103,7 +104,7 @@ bool rf_ring_line_write(struct rf_ring *restrict ring, uint64_t k,
     const struct rf_ring_row row = rf_ring_row(ring, k);
     struct rf_ring_line *line = row.line;
     memset(line->residues, 0xff, sizeof(line->residues));
-    line->points_count = (uint16_t)(count < UINT16_MAX ? count : UINT16_MAX);
+    line->points_count = (uint16_t)MIN(count, UINT16_MAX);
     for (size_t i = 0; i <= RF_RING_LINE_POINTS; i++) {
         line->slots[i] = follower;
     }

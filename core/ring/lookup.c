@@ -8,6 +8,8 @@
  * call.
  */
 
+#include <sys/param.h>
+
 #include "core/ring/inline.h"
 
 #if RF_RING_HAS_X86
@@ -50,7 +52,7 @@ AVX2 static inline unsigned rf_ring_before_avx2(const struct rf_ring_line *line,
     target static void batch_##form(const struct rf_ring *ring, const uint64_t *hashes,   \
                                     size_t count, uint16_t *ret_slots)                    \
     {                                                                                     \
-        size_t ahead = count < BATCH_AHEAD ? count : BATCH_AHEAD;                         \
+        size_t ahead = MIN(count, BATCH_AHEAD);                                           \
         for (size_t i = 0; i < ahead; i++) {                                              \
             rf_ring_prefetch(ring, hashes[i]);                                            \
         }                                                                                 \

@@ -92,7 +92,7 @@ static uint32_t layers_of(enum rf_placement placement, const struct rf_ring_memb
 static uint32_t masks_of(const struct rf_ring_member *member)
 {
     const uint32_t reach = 4 * (uint32_t)rf_slice_text(member->disabled_points).size;
-    return rf_v2_layers_count(reach < member->replicas ? reach : member->replicas);
+    return rf_v2_layers_count(MIN(reach, member->replicas));
 }
 
 static void write_mask(struct rf_ring_mask *mask, const struct rf_ring_slot *slot, uint32_t layer)
@@ -329,8 +329,7 @@ int rf_ring_derive(const struct rf_ring *ring, const struct rf_ring_change *chan
         return code;
     }
     RF_ASSERT(head.points_count > 0);
-    const size_t slots_max =
-        head.members_count > ring->slots_count ? head.members_count : ring->slots_count;
+    const size_t slots_max = MAX(head.members_count, ring->slots_count);
     const size_t pages_max = slots_max / RF_RING_PAGE_SLOTS + 1;
     const size_t pages_offset = sizeof(head) + rf_ring_layers_size(&head.layers);
     head.size = pages_offset + pages_max * sizeof(void *);
@@ -358,8 +357,7 @@ int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *cha
     if (code < 0) {
         return code;
     }
-    const size_t count =
-        ring->slots_count > previous->slots_count ? ring->slots_count : previous->slots_count;
+    const size_t count = MAX(ring->slots_count, previous->slots_count);
     ring->shares = calloc(count + 1, sizeof(ring->shares[0]));
     ring->size += count * sizeof(ring->shares[0]);
     if (ring->shares == nullptr || ring->points_count > RF_RING_POINTS_MAX) {

@@ -10,6 +10,7 @@
  * Costs are counted in "steps". One step is the cost of walking past one point.
  */
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/ring/line.h"
 #include "core/ring/points.h"
@@ -169,7 +170,7 @@ static uint64_t distance_by_sectors(const struct rf_ring_slot *slot, uint64_t ha
             const uint32_t number = done + rf_v2_rank(layer, sector);
             if (number < slot->member.replicas && !rf_disabled_has(disabled, number)) {
                 const uint64_t distance = rf_v2_position(layer, sector) - hash;
-                nearest = distance < nearest ? distance : nearest;
+                nearest = MIN(distance, nearest);
             }
         }
     }
@@ -189,7 +190,7 @@ static struct rf_ring_point first_point(const struct rf_ring *ring, uint64_t has
     uint64_t points[CHUNK_POINTS];
     for (uint32_t done = 0; done < member->replicas; done += CHUNK_POINTS) {
         uint32_t left = member->replicas - done;
-        uint32_t count = left < CHUNK_POINTS ? left : CHUNK_POINTS;
+        uint32_t count = MIN(left, CHUNK_POINTS);
         rf_placement_points(ring->placement, rf_ring_member_hash_key(member), done, count, points);
         for (uint32_t i = 0; i < count; i++) {
             uint64_t each = points[i] - hash; /* wraps modulo 2^64 */
@@ -299,7 +300,7 @@ size_t rf_ring_owners(const struct rf_ring *ring, uint64_t hash, size_t count, u
 size_t rf_ring_owners_counted(const struct rf_ring *ring, uint64_t hash, size_t count,
                               uint16_t *ret_slots, size_t *work)
 {
-    count = count < ring->members_count ? count : ring->members_count;
+    count = MIN(count, ring->members_count);
     *work += rf_ring_owners_where(ring, hash, nullptr, count, ret_slots);
     return count;
 }

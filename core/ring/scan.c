@@ -8,6 +8,8 @@
  */
 #include "core/ring/scan.h"
 
+#include <sys/param.h>
+
 #include "core/ring/minimum.h"
 #include "core/ring/points.h"
 
@@ -260,7 +262,7 @@ void rf_ring_confirm_owners(const struct rf_ring *ring, uint64_t digests[RF_RING
 static void keep_last(void *user, struct rf_ring_point point)
 {
     uint64_t *position = user;
-    *position = point.hash > *position ? point.hash : *position;
+    *position = MAX(point.hash, *position);
 }
 
 uint64_t rf_ring_scan_previous(const struct rf_ring *ring, uint64_t hash)
@@ -295,5 +297,5 @@ uint64_t rf_ring_break_even(const struct rf_ring *ring)
     constexpr int BUILD_WORK_PER_POINT = 5;
     constexpr int LOOKUPS_MIN = 8192; /* fewer are too few to sample */
     const uint64_t count = BUILD_WORK_PER_POINT * ring->points_count / ring->scan_work;
-    return count > LOOKUPS_MIN ? count : LOOKUPS_MIN;
+    return MAX(count, LOOKUPS_MIN);
 }

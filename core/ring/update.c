@@ -8,6 +8,7 @@
  */
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/grow.h"
 #include "core/ring/build.h"
@@ -166,8 +167,7 @@ static int edit_lines(struct rf_ring_patcher *patch, struct rf_error *err)
         const uint64_t removed_line = next_line_of(ring, &patch->removed);
         const uint64_t added_line = next_line_of(ring, &patch->added);
         prefetch(patch, removed_line < added_line ? &patch->removed : &patch->added);
-        const int code =
-            edit_line(patch, removed_line < added_line ? removed_line : added_line, err);
+        const int code = edit_line(patch, MIN(removed_line, added_line), err);
         if (code < 0) {
             return code;
         }

@@ -8,6 +8,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
@@ -376,8 +377,7 @@ static int refuse_twins(const struct rf_token *a, const struct rf_token *b, cons
                         struct rf_error *err)
 {
     return rf_error_set(err, -EINVAL, "lines %u and %u have the same %s; remove one",
-                        a->line < b->line ? a->line : b->line,
-                        a->line < b->line ? b->line : a->line, what);
+                        MIN(a->line, b->line), MAX(b->line, a->line), what);
 }
 
 /* There is at least one line. */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/text.h"
 
@@ -12,7 +13,7 @@ static const char *quote(struct rf_slice text, char quoted[RF_QUOTE_SIZE])
 {
     char start[RF_QUOTE_SIZE + 1] = "";
     if (text.size > 0) {
-        memcpy(start, text.data, text.size < RF_QUOTE_SIZE ? text.size : RF_QUOTE_SIZE);
+        memcpy(start, text.data, MIN(text.size, RF_QUOTE_SIZE));
     }
     return rf_text_quote(start, quoted);
 }
@@ -26,7 +27,7 @@ static bool is_valid_text(struct rf_slice text)
         size_t size = 1;
         if (character >= 0x80) {
             char bytes[5] = ""; /* the slice has no NUL */
-            memcpy(bytes, text.data + at, text.size - at < 4 ? text.size - at : 4);
+            memcpy(bytes, text.data + at, MIN(text.size - at, 4));
             size = rf_text_character(bytes, &character);
         }
         if (size == 0 || character < 0x20 || (character >= 0x7f && character < 0xa0)) {

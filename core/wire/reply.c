@@ -3,6 +3,7 @@
  * reply.c - encodes list replies for servers, and decodes all replies for clients.
  */
 #include <errno.h>
+#include <sys/param.h>
 
 #include "core/wire/member.h"
 #include "core/wire/wire.h"
@@ -91,7 +92,7 @@ static int begin(struct rf_wire_list *list, uint8_t *out, size_t out_size, enum 
                  uint32_t request_id, size_t head_size, bool has_more, uint32_t count_max)
 {
     size_t size = RF_WIRE_HEADER_SIZE + head_size;
-    size_t size_max = out_size < RF_WIRE_REPLY_SIZE_MAX ? out_size : RF_WIRE_REPLY_SIZE_MAX;
+    size_t size_max = MIN(out_size, RF_WIRE_REPLY_SIZE_MAX);
     if (size > size_max) {
         return -ENOBUFS;
     }

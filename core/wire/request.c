@@ -5,6 +5,7 @@
 #include "core/wire/wire.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 constexpr int COUNT_SIZE = 2; /* after the group, in MATCH_MANY and OWNERS */
 /* after the group, in MATCH_WITH: the cost, and the size of the zone */
@@ -192,7 +193,7 @@ int rf_wire_watch_request_decode(const uint8_t *payload, size_t size,
 static uint8_t *begin(uint8_t *out, size_t out_size, size_t frame_size_max, enum rf_wire_op op,
                       uint32_t request_id, size_t payload_size)
 {
-    size_t size_max = out_size < frame_size_max ? out_size : frame_size_max;
+    size_t size_max = MIN(out_size, frame_size_max);
     if (size_max < RF_WIRE_HEADER_SIZE || payload_size > size_max - RF_WIRE_HEADER_SIZE) {
         return nullptr;
     }

@@ -5,6 +5,7 @@
 #include "core/wire/wire.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #include "core/base/countof.h"
 
@@ -53,7 +54,7 @@ int rf_wire_code_of(uint8_t status)
 
 int rf_wire_preface_check(const uint8_t *data, size_t size, struct rf_error *err)
 {
-    size_t name_size = size < PREFACE_VERSION_OFFSET ? size : PREFACE_VERSION_OFFSET;
+    size_t name_size = MIN(size, PREFACE_VERSION_OFFSET);
     if (memcmp(data, rf_wire_preface, name_size) != 0) {
         return rf_error_set(err, RF_EMALFORMED, "invalid preface for the binary protocol");
     }
@@ -61,7 +62,7 @@ int rf_wire_preface_check(const uint8_t *data, size_t size, struct rf_error *err
         return rf_error_set(err, RF_EVERSION, "protocol version %u: expected %d",
                             data[PREFACE_VERSION_OFFSET], RF_WIRE_VERSION);
     }
-    size_t checked = size < RF_WIRE_PREFACE_SIZE ? size : RF_WIRE_PREFACE_SIZE;
+    size_t checked = MIN(size, RF_WIRE_PREFACE_SIZE);
     if (memcmp(data, rf_wire_preface, checked) != 0) {
         return rf_error_set(err, RF_EMALFORMED, "the preface does not end in three zero bytes");
     }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -26,7 +27,7 @@ static int refuse_locked(const char *path, int lock_fd, struct rf_error *err)
     char quoted[RF_QUOTE_SIZE];
     char pid[PID_TEXT_SIZE] = "";
     ssize_t size = pread(lock_fd, pid, sizeof(pid) - 1, 0);
-    pid[size > 0 ? size : 0] = '\0';
+    pid[MAX(size, 0)] = '\0';
     pid[strspn(pid, "0123456789")] = '\0';
     return rf_error_set(err, -EBUSY,
                         "data directory %s is in use by process %s: each registry needs its own",

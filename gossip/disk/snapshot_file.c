@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -99,7 +100,7 @@ static void failed(struct rf_snapshot_file *file, int code)
     file->is_failing = true;
     rf_counter_set(&file->counters->snapshot_failing, 1);
     file->retry_ns = rf_clock_ns() + file->pause_ms * RF_MS;
-    file->pause_ms = 2 * file->pause_ms < PAUSE_MAX_MS ? 2 * file->pause_ms : PAUSE_MAX_MS;
+    file->pause_ms = MIN(2 * file->pause_ms, PAUSE_MAX_MS);
 }
 
 static void succeeded(struct rf_snapshot_file *file)
@@ -114,7 +115,7 @@ static void succeeded(struct rf_snapshot_file *file)
     file->pause_ms = PAUSE_MIN_MS;
     rf_counter_set(&file->counters->snapshot_size, file->size);
     uint64_t limit = 2 * file->full_size;
-    if (file->size > (limit > RF_SNAPSHOT_COMPACT_SIZE ? limit : RF_SNAPSHOT_COMPACT_SIZE)) {
+    if (file->size > MAX(limit, RF_SNAPSHOT_COMPACT_SIZE)) {
         atomic_store_explicit(&file->wants_full, true, memory_order_relaxed);
     }
 }

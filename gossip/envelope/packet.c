@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/encoding/crc32.h"
@@ -104,7 +105,7 @@ static void drop(struct rf_packet *packet, uint32_t count, int code)
 static size_t inflated_max(size_t packed_size)
 {
     size_t size_max = packed_size * RF_PACKET_RATIO_MAX;
-    return size_max > RF_PACKET_RATIO_FREE_SIZE ? size_max : RF_PACKET_RATIO_FREE_SIZE;
+    return MAX(size_max, RF_PACKET_RATIO_FREE_SIZE);
 }
 
 /* Replaces a compress message by its content. A failure exhausts the packet's budget, so that no
@@ -119,7 +120,7 @@ static int decompress(struct rf_packet *packet, struct rf_slice *message)
     uint8_t *output = packet->inflated + packet->inflated_size;
     size_t size_max = inflated_max(compress.compress.buf.size);
     size_t left = sizeof(packet->inflated) - packet->inflated_size;
-    rc = rf_compress_inflate(&compress.compress, output, size_max < left ? size_max : left);
+    rc = rf_compress_inflate(&compress.compress, output, MIN(size_max, left));
     if (rc < 0) {
         packet->inflated_size = sizeof(packet->inflated);
         return rc;
@@ -225,7 +226,7 @@ static int put_message(bool compress, struct rf_lzw_workspace *workspace, struct
                        uint8_t *ret_data, size_t ret_size_max)
 {
     if (compress) {
-        size_t available = message.size - 1 < ret_size_max ? message.size - 1 : ret_size_max;
+        size_t available = MIN(message.size - 1, ret_size_max);
         int size = rf_compress_encode(workspace, message, ret_data, available);
         if (size >= 0) {
             return size;

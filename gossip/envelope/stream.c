@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "gossip/envelope/compress.h"
@@ -65,7 +66,7 @@ static uint8_t *allocate(struct rf_stream_parser *parser, size_t size, int *ret_
         *ret_code = RF_ELIMIT;
         return nullptr;
     }
-    parser->memory_peak = held_size > parser->memory_peak ? held_size : parser->memory_peak;
+    parser->memory_peak = MAX(held_size, parser->memory_peak);
     uint8_t *bytes = malloc(size);
     *ret_code = bytes == nullptr ? -ENOMEM : 0;
     return bytes;
@@ -321,8 +322,8 @@ static int step_compress_fields(struct rf_stream_parser *parser)
 static size_t inflated_max(size_t packed_size)
 {
     size_t size_max = packed_size * RF_STREAM_RATIO_MAX;
-    size_max = size_max > RF_STREAM_RATIO_FREE_SIZE ? size_max : RF_STREAM_RATIO_FREE_SIZE;
-    return size_max < RF_STREAM_PLAIN_MAX ? size_max : RF_STREAM_PLAIN_MAX;
+    size_max = MAX(size_max, RF_STREAM_RATIO_FREE_SIZE);
+    return MIN(size_max, RF_STREAM_PLAIN_MAX);
 }
 
 static int step_inflate(struct rf_stream_parser *parser)
@@ -529,8 +530,8 @@ static int append(struct rf_stream_parser *parser, const uint8_t *data, size_t s
         if (parser->bytes_wanted != 0 && capacity > parser->bytes_wanted) {
             capacity = parser->bytes_wanted;
         }
-        capacity = capacity < needed ? needed : capacity;
-        capacity = capacity < CAPACITY_MIN ? CAPACITY_MIN : capacity;
+        capacity = MAX(needed, capacity);
+        capacity = MAX(CAPACITY_MIN, capacity);
         int code;
         uint8_t *bytes = allocate(parser, capacity, &code);
         if (bytes == nullptr) {

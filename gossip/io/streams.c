@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -109,7 +110,7 @@ static size_t available_size(const struct rf_streams *streams, const struct stre
     size_t prefix_available = RF_GOSSIP_ADDRESS_STREAM_BYTES_MAX - prefix_size;
     size_t available = RF_GOSSIP_STREAM_BYTES_MAX - streams->buffered_size;
     *ret_is_prefix = prefix_available < available;
-    return prefix_available < available ? prefix_available : available;
+    return MIN(prefix_available, available);
 }
 
 static void count_refused(struct rf_streams *streams, bool is_prefix)

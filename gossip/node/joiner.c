@@ -289,7 +289,7 @@ static uint64_t next_after(struct rf_joiner *joiner, uint64_t since_ns, bool is_
     uint64_t max_ns = MAX(is_urgent ? RF_JOIN_PAUSE_MIN_NS : RF_JOIN_PAUSE_MAX_NS,
                           members * RF_JOIN_SHARE_MAX_NS);
     uint64_t pause_ns = MAX(min_ns, (joiner->now_ns - since_ns) / 8);
-    pause_ns = pause_ns < max_ns ? pause_ns : max_ns;
+    pause_ns = MIN(pause_ns, max_ns);
     return joiner->now_ns + pause_ns * 3 / 4 + rf_random_below(&joiner->random, pause_ns / 2);
 }
 
@@ -319,7 +319,7 @@ static void seed_lost(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     uint64_t at_ns = first_after_loss(joiner);
     seed->since_ns = joiner->now_ns;
-    seed->next_ns = at_ns < seed->next_ns ? at_ns : seed->next_ns;
+    seed->next_ns = MIN(at_ns, seed->next_ns);
 }
 
 /* ---- outcomes ---- */
@@ -690,8 +690,7 @@ static void known_begin(struct rf_joiner *joiner)
         rf_serf_rejoin_pick(joiner->serf, picked, names, known->count_max, &is_last);
     known->is_exhausted = known->is_exhausted || is_last;
     known->has_success = false;
-    known->count_max =
-        2 * known->count_max < RF_JOIN_KNOWN_MAX ? 2 * known->count_max : RF_JOIN_KNOWN_MAX;
+    known->count_max = MIN(2 * known->count_max, RF_JOIN_KNOWN_MAX);
     size_t count = 0;
     for (size_t i = 0; i < picked_count; i++) {
         if (!is_own(joiner, &picked[i])) {

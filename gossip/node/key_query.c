@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -336,7 +337,7 @@ static void read_answer(struct report *report, const struct rf_key_record *recor
             reason.size = node->store == RF_KEY_STORE_UNKNOWN ? reason.size : 0;
         }
     }
-    size_t size = reason.size < MESSAGE_SIZE_MAX ? reason.size : MESSAGE_SIZE_MAX;
+    size_t size = MIN(reason.size, MESSAGE_SIZE_MAX);
     if (size > 0) {
         memcpy(text, reason.data, size);
     }

@@ -8,6 +8,7 @@
  */
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
@@ -211,7 +212,7 @@ void rf_driver_key_request(struct rf_gossip *gossip, uint64_t now_ns,
     struct rf_key_job *job = &gossip->key_jobs[gossip->key_jobs_count++];
     *job = (struct rf_key_job){
         .request_id = output->request_id, .op = output->key_op, .key_size = output->bytes_size};
-    size_t kept = output->bytes_size < RF_KEY_SIZE_MAX ? output->bytes_size : RF_KEY_SIZE_MAX;
+    size_t kept = MIN(output->bytes_size, RF_KEY_SIZE_MAX);
     memcpy(job->key, output->bytes, kept);
     rf_text_quote(output->name, job->requested_by);
     jobs_do(gossip, now_ns);

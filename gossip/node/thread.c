@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -617,7 +618,7 @@ static int timeout_ms(const struct rf_gossip *gossip)
     }
     deadline_ns = rf_earlier(deadline_ns, rf_driver_snapshot_deadline_ns(gossip));
     const int wait_ms = rf_timeout_ms(deadline_ns, rf_clock_boot_ns());
-    return wait_ms < 60000 ? wait_ms : 60000;
+    return MIN(wait_ms, 60000);
 }
 
 static void leave_begin(struct rf_gossip *gossip, uint64_t now_ns)

@@ -4,6 +4,7 @@
  */
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
@@ -37,7 +38,7 @@ static int merge(struct rf_serf *serf, const struct rf_address *peer, bool is_in
     rf_serf_merge_state(serf, message->push_pull.user_state);
     /* Later on, a push/pull may overtake the gossip of the latest query. */
     const uint64_t key_time_min = serf->query_time - (is_first ? 0 : 1);
-    serf->key_time_min = key_time_min > serf->key_time_min ? key_time_min : serf->key_time_min;
+    serf->key_time_min = MAX(key_time_min, serf->key_time_min);
     return 0;
 }
 
@@ -229,9 +230,9 @@ static void exchange_done(struct rf_serf *serf, uint64_t exchange_id, int code, 
         }
         code = merge(serf, &exchange.address, false, reply, &err);
     } else if (code == 0 && reply != nullptr && reply->type == RF_MESSAGE_ERR) {
-        code = rf_error_set(&err, RF_EUNAVAILABLE, "the peer replied with an error: %.*s",
-                            (int)(reply->err.error.size < 200 ? reply->err.error.size : 200),
-                            (const char *)reply->err.error.data);
+        code =
+            rf_error_set(&err, RF_EUNAVAILABLE, "the peer replied with an error: %.*s",
+                         (int)MIN(reply->err.error.size, 200), (const char *)reply->err.error.data);
     } else if (code == 0) {
         code = rf_error_set(&err, RF_EMALFORMED, "the reply is not a push/pull");
     } else {

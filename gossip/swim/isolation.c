@@ -17,6 +17,8 @@
  *
  * The pings name no node: any response from the address proves reachability.
  */
+#include <sys/param.h>
+
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "gossip/swim/private.h"
@@ -121,7 +123,7 @@ static void extend_suspicions(struct rf_swim *swim, uint64_t now_ns)
     for (size_t i = 0; i < swim->suspects.count; i++) {
         struct rf_suspicion *suspicion = swim->suspects.list[i]->suspicion;
         suspicion->floor_ns = 0;
-        least_ns = suspicion->params.min_ns > least_ns ? suspicion->params.min_ns : least_ns;
+        least_ns = MAX(suspicion->params.min_ns, least_ns);
     }
     rf_suspects_shift(&swim->suspects, 0, now_ns + least_ns);
 }
@@ -225,7 +227,7 @@ static uint64_t due_ns(const struct rf_swim *swim, uint64_t now_ns)
         return UINT64_MAX;
     }
     uint64_t death_ns = swim->suspects.list[0]->suspicion->deadline_ns;
-    if (rf_swim_is_reached(swim, death_ns > now_ns ? death_ns : now_ns)) {
+    if (rf_swim_is_reached(swim, MAX(death_ns, now_ns))) {
         return UINT64_MAX;
     }
     return death_ns > now_ns + round_ns(swim) ? death_ns - round_ns(swim) : now_ns;

@@ -3,6 +3,7 @@
  * merge.c - push/pull (version check, merge, timer), and leaving, updating and moving this node.
  */
 #include <errno.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -19,10 +20,10 @@ struct vsn_range {
 
 static void range_narrow(struct vsn_range *range, const uint8_t vsn[RF_VSN_SIZE])
 {
-    range->p_low = vsn[RF_VSN_PMIN] > range->p_low ? vsn[RF_VSN_PMIN] : range->p_low;
-    range->p_high = vsn[RF_VSN_PMAX] < range->p_high ? vsn[RF_VSN_PMAX] : range->p_high;
-    range->d_low = vsn[RF_VSN_DMIN] > range->d_low ? vsn[RF_VSN_DMIN] : range->d_low;
-    range->d_high = vsn[RF_VSN_DMAX] < range->d_high ? vsn[RF_VSN_DMAX] : range->d_high;
+    range->p_low = MAX(vsn[RF_VSN_PMIN], range->p_low);
+    range->p_high = MIN(vsn[RF_VSN_PMAX], range->p_high);
+    range->d_low = MAX(vsn[RF_VSN_DMIN], range->d_low);
+    range->d_high = MIN(vsn[RF_VSN_DMAX], range->d_high);
 }
 
 static bool range_has(const struct vsn_range *range, const uint8_t vsn[RF_VSN_SIZE])

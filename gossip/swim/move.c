@@ -11,6 +11,8 @@
  * Peers that know the new address ignore it, since they hold a higher incarnation. A series of
  * push/pulls finds the peers that missed it.
  */
+#include <sys/param.h>
+
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
@@ -22,7 +24,7 @@ static uint32_t rounds_count(const struct rf_swim *swim)
 {
     uint32_t rounds =
         rf_broadcast_transmit_limit(swim->config.retransmit_mult, swim->nodes.count) / 2;
-    return rounds > ROUNDS_MIN ? rounds : ROUNDS_MIN;
+    return MAX(rounds, ROUNDS_MIN);
 }
 
 struct rf_message rf_swim_move_message(const struct rf_swim *swim)

@@ -2,6 +2,8 @@
  *
  * node.c - applies changes to a node, or to this one, once rules.c has decided them.
  */
+#include <sys/param.h>
+
 #include "core/base/assert.h"
 #include "core/value/member.h"
 #include "gossip/codec/tags.h"
@@ -26,7 +28,7 @@ void rf_swim_awareness_add(struct rf_swim *swim, int64_t add)
 {
     int64_t score = (int64_t)swim->awareness + add;
     int64_t highest = (int64_t)swim->config.awareness_max - 1;
-    swim->awareness = (uint32_t)(score < 0 ? 0 : score > highest ? highest : score);
+    swim->awareness = (uint32_t)(score < 0 ? 0 : MIN(highest, score));
     RF_ASSERT(swim->awareness < swim->config.awareness_max);
 }
 

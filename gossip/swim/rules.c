@@ -3,6 +3,8 @@
  * rules.c - state transitions for alive, suspect and dead messages, and expiry of suspicions. See
  * docs/internals/gossip.md.
  */
+#include <sys/param.h>
+
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
@@ -341,7 +343,7 @@ uint64_t rf_swim_suspicions_deadline_ns(const struct rf_swim *swim)
         return UINT64_MAX;
     }
     uint64_t deadline_ns = swim->suspects.list[0]->suspicion->deadline_ns;
-    uint64_t at_ns = deadline_ns > swim->last_input_ns ? deadline_ns : swim->last_input_ns;
+    uint64_t at_ns = MAX(deadline_ns, swim->last_input_ns);
     return rf_swim_is_reached(swim, at_ns) ? deadline_ns
                                            : UINT64_MAX; /* an isolation check must run first */
 }

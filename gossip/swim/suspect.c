@@ -2,6 +2,8 @@
  *
  * suspect.c - starts and confirms the suspicion of another node.
  */
+#include <sys/param.h>
+
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
@@ -35,8 +37,8 @@ static void keep_open(const struct rf_swim *swim, uint64_t now_ns, struct rf_sus
                       uint64_t old_deadline_ns)
 {
     uint64_t open_ns = now_ns + swim->config.gossip_interval_ns;
-    open_ns = open_ns < old_deadline_ns ? open_ns : old_deadline_ns;
-    suspicion->deadline_ns = suspicion->deadline_ns > open_ns ? suspicion->deadline_ns : open_ns;
+    open_ns = MIN(open_ns, old_deadline_ns);
+    suspicion->deadline_ns = MAX(suspicion->deadline_ns, open_ns);
 }
 
 void rf_swim_apply_suspicion(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,

@@ -9,6 +9,7 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -37,7 +38,7 @@ uint64_t rf_swim_deadline_ns(const struct rf_swim *swim)
 static uint64_t pause_length_ns(const struct rf_swim *swim, uint64_t now_ns)
 {
     uint64_t since_ns = due_ns(swim);
-    since_ns = since_ns > swim->last_input_ns ? since_ns : swim->last_input_ns;
+    since_ns = MAX(since_ns, swim->last_input_ns);
     return now_ns > since_ns ? now_ns - since_ns : 0;
 }
 
@@ -57,7 +58,7 @@ static void compensate(struct rf_swim *swim, uint64_t now_ns, uint64_t pause_ns)
     struct rf_suspicion_params params =
         rf_suspicion_params(swim->config.suspicion_mult, swim->config.suspicion_max_timeout_mult,
                             swim->config.probe_interval_ns, swim->nodes.count);
-    uint64_t grace_ns = pause_ns < params.min_ns ? pause_ns : params.min_ns;
+    uint64_t grace_ns = MIN(pause_ns, params.min_ns);
     rf_suspects_shift(&swim->suspects, pause_ns, now_ns + grace_ns);
     rf_swim_probe_shift(swim, pause_ns);
     rf_swim_claims_shift(swim, pause_ns);

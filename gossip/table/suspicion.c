@@ -3,6 +3,7 @@
 #include "gossip/table/suspicion.h"
 
 #include <math.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -15,7 +16,7 @@ struct rf_suspicion_params rf_suspicion_params(uint32_t suspicion_mult, uint32_t
     if (n < 2 || n - 2 < k) {
         k = 0;
     }
-    params.k = k < RF_SUSPICION_CONFIRMATIONS_MAX ? k : RF_SUSPICION_CONFIRMATIONS_MAX;
+    params.k = MIN(k, RF_SUSPICION_CONFIRMATIONS_MAX);
     double scale = fmax(1.0, log10(fmax(1.0, (double)n)));
     uint64_t scale_milli = (uint64_t)(scale * 1000); /* truncated to 3 decimals */
     params.min_ns = suspicion_mult * scale_milli * (probe_interval_ns / 1000);
@@ -31,7 +32,7 @@ uint64_t rf_suspicion_timeout_ns(const struct rf_suspicion_params *params, uint3
     double part = log((double)confirmations + 1) / log((double)params->k + 1);
     double timeout = (double)params->max_ns - part * (double)(params->max_ns - params->min_ns);
     uint64_t timeout_ns = timeout <= 0 ? 0 : (uint64_t)(timeout / RF_MS) * RF_MS;
-    return timeout_ns > params->min_ns ? timeout_ns : params->min_ns;
+    return MAX(timeout_ns, params->min_ns);
 }
 
 void rf_suspicion_start(struct rf_suspicion *suspicion, const struct rf_suspicion_params *params,
@@ -45,7 +46,7 @@ void rf_suspicion_start(struct rf_suspicion *suspicion, const struct rf_suspicio
 
 static void set_deadline(struct rf_suspicion *suspicion, uint64_t deadline_ns)
 {
-    suspicion->deadline_ns = deadline_ns > suspicion->floor_ns ? deadline_ns : suspicion->floor_ns;
+    suspicion->deadline_ns = MAX(deadline_ns, suspicion->floor_ns);
 }
 
 bool rf_suspicion_has_accuser(const struct rf_suspicion *suspicion, uint64_t accuser_hash)

@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -191,7 +192,7 @@ static int epoll_wait_ready(struct rf_engine *base, uint64_t timeout_ns)
         return -errno;
     }
     engine->ready_index = 0;
-    engine->ready_count = count < 0 ? 0 : count;
+    engine->ready_count = MAX(0, count);
     engine->accepts_left = RF_ENGINE_ACCEPTS_MAX;
     return count > 0 || engine->due != nullptr || engine->accept_error != 0;
 }

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/clock.h"
 #include "core/base/text.h"
@@ -290,7 +291,7 @@ static void scan_idle(struct rf_checks *checks, uint64_t now_ns)
         next_ns = rf_earlier(next_ns, rf_check_deadline_ns(&checked->check));
     }
     const uint64_t earliest_ns = now_ns + SCAN_INTERVAL_MS * RF_MS;
-    checks->scan_ns = next_ns > earliest_ns ? next_ns : earliest_ns;
+    checks->scan_ns = MAX(next_ns, earliest_ns);
 }
 
 static void iterate(struct rf_checks *checks)

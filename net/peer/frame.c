@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 
 #include "core/encoding/bytes.h"
@@ -57,7 +58,7 @@ int rf_peer_frame_write(struct rf_peer_framing *framing, struct rf_keyring *keyr
 static int read_preface(struct rf_peer_framing *framing, struct rf_slice input,
                         struct rf_error *err)
 {
-    if (memcmp(input.data, magic, input.size < MAGIC_SIZE ? input.size : MAGIC_SIZE) != 0 ||
+    if (memcmp(input.data, magic, MIN(input.size, MAGIC_SIZE)) != 0 ||
         (input.size > MAGIC_SIZE && input.data[MAGIC_SIZE] == 0)) {
         return rf_error_set(err, RF_EMALFORMED, "the peer is not a regfast registry");
     }

@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
@@ -291,7 +292,7 @@ static uint32_t count_points(const struct rf_lease_writes *writes, const struct 
     const struct rf_group *group = find_group(writes, lease->member.group);
     const uint32_t voted = count_points_in(vote_of(writes, lease), source, lease);
     const uint32_t present = group != nullptr ? count_points_in(group->spec, source, lease) : 0;
-    return voted > present ? voted : present;
+    return MAX(voted, present);
 }
 
 /* Authorizes the write again, and stores the token's name and quota in `order`. The worker has

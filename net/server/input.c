@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/server/input.h"
 
+#include <sys/param.h>
 #include <sys/socket.h>
 
 #include "core/base/assert.h"
@@ -151,7 +152,7 @@ static void take(struct rf_worker *worker, struct rf_connection *connection,
         RF_ASSERT(connection->needed_input_size == 0 || connection->needed_input_size > held);
         size_t missing =
             connection->needed_input_size == 0 ? size : connection->needed_input_size - held;
-        size_t part = missing < size ? missing : size;
+        size_t part = MIN(missing, size);
         hold(worker, connection, data, part);
         data += part;
         size -= part;
@@ -265,7 +266,7 @@ static void detect(struct rf_worker *worker, struct rf_connection *connection, c
 {
     uint8_t first[RF_DETECT_SIZE_MAX];
     size_t held = rf_buffer_used(connection->input);
-    size_t part = sizeof(first) - held < size ? sizeof(first) - held : size;
+    size_t part = MIN(sizeof(first) - held, size);
     for (size_t i = 0; i < held; i++) {
         first[i] = connection->input->data[connection->input->begin + i];
     }

@@ -7,6 +7,8 @@
  */
 #include "net/server/output.h"
 
+#include <sys/param.h>
+
 #include "core/base/assert.h"
 #include "net/server/lifecycle.h"
 
@@ -99,7 +101,7 @@ static enum space make_space(struct rf_worker *worker, struct rf_connection *con
     /* In small buffers, the metrics would need hundreds of turns. */
     const bool is_minimal = is_short && !connection->peer.client_state.is_monitor;
     size_t size = is_minimal ? need : RF_BUFFER_LARGE_SIZE - sizeof(struct rf_buffer);
-    connection->filling = rf_buffer_get(&worker->pool, need > size ? need : size);
+    connection->filling = rf_buffer_get(&worker->pool, MAX(need, size));
     return connection->filling == nullptr ? SPACE_NO_MEMORY : SPACE_READY;
 }
 

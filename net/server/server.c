@@ -220,8 +220,7 @@ static int start_encoder(struct rf_server *server, const struct rf_server_config
 {
     const uint64_t size = buffers_size_of(config) / 2;
     return rf_encoder_start(config->publisher, server->info.instance,
-                            size > RF_BUFFERS_WORKER_SIZE_MIN ? size : RF_BUFFERS_WORKER_SIZE_MIN,
-                            &server->encoder, err);
+                            MAX(size, RF_BUFFERS_WORKER_SIZE_MIN), &server->encoder, err);
 }
 
 static int start_workers(struct rf_server *server, const struct rf_server_config *config,
@@ -307,7 +306,7 @@ static int start(struct rf_server *server, const struct rf_server_config *config
     if (config->workers == 0 && config->cpu_quota != 0) {
         count = MIN(count, config->cpu_quota);
     }
-    count = count > RF_WORKERS_MAX ? RF_WORKERS_MAX : count;
+    count = MIN(RF_WORKERS_MAX, count);
     static_assert(sizeof(struct rf_worker) % CACHE_LINE_SIZE == 0, "no two share a line");
     server->workers = aligned_alloc(CACHE_LINE_SIZE, (count + 1) * sizeof(struct rf_worker));
     if (server->workers == nullptr) {

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -406,8 +407,7 @@ static int set_up(struct rf_worker *worker, struct rf_error *err)
     worker->timers[RF_TIMER_LINGER].timeout_ns = (uint64_t)RF_LINGER_TIMEOUT_MS * RF_MS;
     worker->prefixes.seed = config->prefixes_seed;
     const unsigned slots_count = RF_HANDSHAKE_SLOTS / config->info->workers_count;
-    worker->handshakes.slots_count =
-        slots_count > RF_HANDSHAKE_WORKER_SLOTS_MIN ? slots_count : RF_HANDSHAKE_WORKER_SLOTS_MIN;
+    worker->handshakes.slots_count = MAX(slots_count, RF_HANDSHAKE_WORKER_SLOTS_MIN);
     worker->accept_at_ns = UINT64_MAX;
     worker->now_ns = rf_clock_ns();
     worker->answered_ns = worker->now_ns;

@@ -186,7 +186,7 @@ static void drop(struct rf_history *history, struct entry *entry)
 
 static void raise_since(struct rf_history_span *span, uint64_t since_ms)
 {
-    span->since_ms = since_ms > span->since_ms ? since_ms : span->since_ms;
+    span->since_ms = MAX(since_ms, span->since_ms);
 }
 
 /* While the history is restored, `catalog` is NULL. The group's last change then shows whether its

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/countof.h"
@@ -172,7 +173,7 @@ static void add_shortage(struct rows *rows, const struct rf_info_source *source,
     uint64_t last_ns = 0;
     for (unsigned i = 0; i < source->workers_count; i++) {
         const uint64_t shortage_ns = rf_counter_get(&source->counters[i]->shortage_ns);
-        last_ns = shortage_ns > last_ns ? shortage_ns : last_ns;
+        last_ns = MAX(shortage_ns, last_ns);
     }
     if (last_ns != 0) {
         add_u64(rows, "memory_shortage_age_s", now_ns > last_ns ? (now_ns - last_ns) / RF_S : 0);

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -254,7 +255,7 @@ static void check_group(struct rf_watches *watches, const struct rf_catalog *cat
     watched->state = state;
     if (is_changed && watched->lane == nullptr) {
         const uint64_t least_ns = (uint64_t)watched->watches_count * WATCH_COST_NS_MIN;
-        const uint64_t cost_ns = watched->cost_ns > least_ns ? watched->cost_ns : least_ns;
+        const uint64_t cost_ns = MAX(watched->cost_ns, least_ns);
         watched->lane = &watches->lanes[(cost_ns >= CHEAP_COST_NS) + (cost_ns >= MEDIUM_COST_NS)];
         watched->lane->groups_count++;
         rf_list_append(&watched->lane->groups, &watched->in_lane);
@@ -273,7 +274,7 @@ static void read_journal(struct rf_watches *watches, const struct rf_catalog *ca
 {
     const struct rf_journal *journal = &catalog->journal;
     const uint64_t count = journal->count - watches->journal_count;
-    for (uint64_t age = count < RF_JOURNAL_ENTRIES ? count : RF_JOURNAL_ENTRIES; age > 0; age--) {
+    for (uint64_t age = MIN(count, RF_JOURNAL_ENTRIES); age > 0; age--) {
         check_hash(watches, catalog, journal->hashes[(journal->count - age) % RF_JOURNAL_ENTRIES]);
     }
     check_hash(watches, catalog, rf_journal_hash(rf_slice_text(""))); /* watches of all groups */

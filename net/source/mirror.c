@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <unistd.h>
 #include <xxhash.h>
 
@@ -145,7 +146,7 @@ static bool may_log(struct rf_mirror *mirror)
 
 static void raise_token(uint64_t *highest, uint64_t token)
 {
-    *highest = token > *highest ? token : *highest;
+    *highest = MAX(token, *highest);
 }
 
 static void free_entry(struct rf_mirror *mirror, struct entry *entry)

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -446,8 +447,7 @@ void rf_log_file_wake(struct rf_log_file *file)
 static bool has_waited_for_disk(struct rf_log_file *file, uint64_t since_ns, uint64_t duration_ns)
 {
     const uint64_t write_ns = atomic_load(&file->write_ns);
-    return write_ns != 0 &&
-           rf_clock_ns() > (write_ns > since_ns ? write_ns : since_ns) + duration_ns;
+    return write_ns != 0 && rf_clock_ns() > MAX(write_ns, since_ns) + duration_ns;
 }
 
 void rf_log_file_check(struct rf_log_file *file)

@@ -8,6 +8,8 @@
  */
 #pragma once
 
+#include <sys/param.h>
+
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "net/protocol/protocol.h"
@@ -121,7 +123,7 @@ static void dialogue_feed(struct dialogue *d)
             RF_ASSERT(d->in_end - d->in <= DIALOGUE_HELD_MAX);
             return;
         }
-        capacity = result.need > d->capacity ? result.need : d->capacity;
+        capacity = MAX(result.need, d->capacity);
     }
 }
 
@@ -157,7 +159,7 @@ static void dialogue_squeeze(struct dialogue *d, size_t level)
     struct rf_buffer_pool *pool = d->context.pool;
     const uint64_t own_size = pool->size - d->others_size;
     const uint64_t size = (ALL - counts[level]) * RF_BUFFER_SMALL_SIZE;
-    pool->size = size > own_size ? size : own_size;
+    pool->size = MAX(size, own_size);
     d->others_size = pool->size - own_size;
 }
 

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -149,7 +150,7 @@ static void converse(struct replies *out, const uint8_t *data, size_t size, size
             }
         } while (out->status == RF_PROTOCOL_NEED_OUTPUT);
     }
-    send_all(&peer, &context, capacity < RF_WIRE_PAGE_SIZE_MAX ? capacity : RF_WIRE_PAGE_SIZE_MAX);
+    send_all(&peer, &context, MIN(capacity, RF_WIRE_PAGE_SIZE_MAX));
     finish_writes(&peer, &context);
     rf_watches_end(&watches, &peer.client_state);
 }
@@ -184,7 +185,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_frames(&in_pieces);
     converse(&at_once, data, size, size, RF_BINARY_OUTPUT_MAX / 2);
     check_frames(&at_once);
-    size_t common = at_once.size < in_pieces.size ? at_once.size : in_pieces.size;
+    size_t common = MIN(at_once.size, in_pieces.size);
     RF_ASSERT(memcmp(at_once.data, in_pieces.data, common) == 0);
     if (!at_once.is_full && !in_pieces.is_full) {
         RF_ASSERT(at_once.size == in_pieces.size && at_once.status == in_pieces.status);

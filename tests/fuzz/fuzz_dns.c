@@ -3,6 +3,8 @@
  * Any bytes as a DNS query, and as a member's addr. The C library's resolver must be able to read
  * each reply and each name.
  */
+#include <sys/param.h>
+
 #include <arpa/nameser.h>
 
 #include "core/base/assert.h"
@@ -71,7 +73,7 @@ static void ask(enum rf_dns_transport transport, const uint8_t *data, size_t siz
 static void name_host(const uint8_t *data, size_t size)
 {
     char addr[RF_NAME_SIZE_MAX + 1] = "";
-    memcpy(addr, data, size < RF_NAME_SIZE_MAX ? size : RF_NAME_SIZE_MAX);
+    memcpy(addr, data, MIN(size, RF_NAME_SIZE_MAX));
     struct rf_dns_host host;
     if (rf_dns_host_parse(addr, &host)) {
         uint8_t name[RF_DNS_NAME_SIZE_MAX];

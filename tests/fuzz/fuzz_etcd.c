@@ -4,6 +4,7 @@
  * a key and as each kind of value, which must survive being written and read again.
  */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -73,7 +74,7 @@ static void watch(struct rf_slice bytes)
     const size_t part_max = 1 + bytes.size % 97;
     int code = RF_EMORE;
     while (bytes.size > 0 && code == RF_EMORE) {
-        const size_t size = bytes.size < part_max ? bytes.size : part_max;
+        const size_t size = MIN(bytes.size, part_max);
         RF_ASSERT(rf_etcd_frames_add_bytes(&frames, rf_slice(bytes.data, size)) == 0);
         bytes = rf_slice_after(bytes, size);
         ProtobufCMessage *message;

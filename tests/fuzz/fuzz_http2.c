@@ -5,6 +5,8 @@
  * Whatever comes, the output must be complete frames from SETTINGS to GOAWAY. Headers must decode,
  * and each reply must have its parts in order, with a body of the size that it announced.
  */
+#include <sys/param.h>
+
 #include <nghttp2/nghttp2.h>
 
 #include "core/encoding/bytes.h"
@@ -81,7 +83,7 @@ static void check_headers(struct reply *reply, struct frame frame, nghttp2_hd_in
 static void check_data(struct reply *reply, struct frame frame)
 {
     for (size_t at = 0; at < frame.size && (reply->has_length || reply->is_grpc);) {
-        const size_t size = reply->left < frame.size - at ? reply->left : frame.size - at;
+        const size_t size = MIN(reply->left, frame.size - at);
         reply->left -= size;
         at += size;
         if (size == 0) {

@@ -5,6 +5,8 @@
  * the following response that of the next channel: the probe, custom slices, Services. Every member
  * is valid, and all memory is accounted for.
  */
+#include <sys/param.h>
+
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "net/source/kubernetes/reflector.h"
@@ -22,7 +24,7 @@ static bool put(struct rf_kubernetes_context *context, const struct rf_source_gr
         struct rf_member member = *reported;
         member.group = group->name;
         member.placement = nullptr; /* the reconciler ignores a bad one, and caps the weight */
-        member.weight = member.weight < RF_REPLICAS_MAX ? member.weight : RF_REPLICAS_MAX;
+        member.weight = MIN(member.weight, RF_REPLICAS_MAX);
         RF_ASSERT(rf_member_check(&member, nullptr) == 0);
     }
     return true;

@@ -11,6 +11,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/c/replica/private.h"
 #include "client/c/replica/replica.h"
@@ -116,7 +117,7 @@ static void take_page(struct rf_replica *replica, struct input *input, bool is_m
     size_t size = (size_t)next_byte(input) << 8;
     size |= next_byte(input);
     const size_t left = (size_t)(input->end - input->at);
-    size = size < left ? size : left;
+    size = MIN(size, left);
     /* In a block of its own, for the sanitizer. */
     uint8_t *payload = malloc(size + 1);
     RF_ASSERT(payload != nullptr);

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "core/base/assert.h"
@@ -112,9 +113,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         const uint32_t points = (bytes[1] + 1U) << bytes[2] % 10;
         snprintf(texts[count][0], sizeof(texts[0][0]), "%zu", count * 37 % 211);
         snprintf(texts[count][1], sizeof(texts[0][1]), "%u", bytes[0]);
-        members[count] = (struct rf_ring_member){
-            texts[count][0], points < MEMBER_POINTS_MAX ? points : MEMBER_POINTS_MAX,
-            texts[count][1], nullptr, nullptr};
+        members[count] = (struct rf_ring_member){texts[count][0], MIN(points, MEMBER_POINTS_MAX),
+                                                 texts[count][1], nullptr, nullptr};
         total += points;
     }
     if (count == 0) {

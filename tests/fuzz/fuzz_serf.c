@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "gossip/envelope/packet.h"
@@ -44,7 +45,7 @@ static uint64_t take(struct fuzz *fuzz, size_t count)
 static struct rf_slice take_bytes(struct fuzz *fuzz)
 {
     size_t size = take(fuzz, 2);
-    size = size < fuzz->input.size ? size : fuzz->input.size;
+    size = MIN(size, fuzz->input.size);
     struct rf_slice bytes = rf_slice(fuzz->input.data, size);
     fuzz->input = rf_slice_after(fuzz->input, size);
     return bytes;
@@ -219,7 +220,7 @@ static void pass_time(struct fuzz *fuzz, uint64_t extra_ns)
 {
     uint64_t deadline_ns = rf_serf_deadline_ns(fuzz->serfs[0]);
     RF_ASSERT(deadline_ns == rf_serf_deadline_ns(fuzz->serfs[1]));
-    fuzz->now_ns = (deadline_ns > fuzz->now_ns ? deadline_ns : fuzz->now_ns) + extra_ns;
+    fuzz->now_ns = MAX(deadline_ns, fuzz->now_ns) + extra_ns;
     for (int i = 0; i < MACHINES; i++) {
         rf_serf_tick(fuzz->serfs[i], fuzz->now_ns);
     }

@@ -9,6 +9,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/c/connection/session.h"
 
@@ -91,11 +92,10 @@ static void send_some(uint8_t most)
     const uint8_t *out = rf_session_output(&session, &size);
     require((size == 0) == (out == nullptr));
     if (size > 0 && !is_preface_sent) {
-        require(memcmp(out, rf_wire_preface,
-                       size < RF_WIRE_PREFACE_SIZE ? size : RF_WIRE_PREFACE_SIZE) == 0);
+        require(memcmp(out, rf_wire_preface, MIN(size, RF_WIRE_PREFACE_SIZE)) == 0);
         is_preface_sent = true;
     }
-    rf_session_sent(&session, most < size ? most : size);
+    rf_session_sent(&session, MIN(most, size));
 }
 
 /* Takes all that has come; false: the connection has ended. */
@@ -131,7 +131,7 @@ static bool receive(const uint8_t *data, size_t size)
         size_t buffer_size;
         uint8_t *capacity = rf_session_input_buffer(&session, &buffer_size);
         require(buffer_size > 0);
-        size_t taken = size < buffer_size ? size : buffer_size;
+        size_t taken = MIN(size, buffer_size);
         memcpy(capacity, data, taken);
         rf_session_received(&session, taken);
         data += taken;
@@ -178,7 +178,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             break;
         case 5: /* a part of a reply */
         case 6:
-            count = count < size - at - 1 ? count : size - at - 1;
+            count = MIN(count, size - at - 1);
             is_up = receive(data + at + 1, count);
             at += count;
             break;

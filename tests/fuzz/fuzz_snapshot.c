@@ -6,6 +6,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/encoding/bytes.h"
@@ -74,7 +75,7 @@ static void round_trip_sound(struct rf_slice plain)
     RF_ASSERT(bytes != nullptr);
     size_t used = 0;
     while (plain.size >= 2) {
-        size_t size = plain.data[1] < plain.size - 2 ? plain.data[1] : plain.size - 2;
+        size_t size = MIN(plain.data[1], plain.size - 2);
         uint8_t *at = bytes + used;
         at[0] = 0xd7;
         at[1] = plain.data[0];

@@ -5,6 +5,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/random.h"
@@ -49,7 +50,7 @@ static int feed(const struct rf_envelope *envelope, enum rf_stream_role role, co
     size_t at = 0;
     while (rc == 0 && at < size) {
         size_t piece = 1 + rf_random_below(&random, piece_max);
-        piece = piece < size - at ? piece : size - at;
+        piece = MIN(piece, size - at);
         rc = rf_stream_parser_feed(&parser, data + at, piece);
         at += piece;
         RF_ASSERT(parser.is_compressed || rf_stream_parser_memory_size(&parser) <= 2 * at + 512);

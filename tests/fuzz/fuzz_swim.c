@@ -5,6 +5,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "gossip/codec/serf_message.h"
@@ -141,7 +142,7 @@ static void one_event(struct rf_swim *swim, struct input *input, uint64_t *now_n
         rf_swim_tick(swim, *now_ns);
     } else if (choice < 240) {
         size_t size = take(input, 1);
-        size = size < input->size ? size : input->size;
+        size = MIN(size, input->size);
         rf_swim_receive(swim, *now_ns, &from, rf_slice(input->data, size));
         take(input, size);
     } else if (choice < 250) {

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -71,7 +72,7 @@ static void join_someone(struct rf_sim *sim, size_t index)
     restart->joins_done_before = sim->nodes[index].joins_done;
     rf_sim_join(sim, index, seed_index);
     /* 1, 2, 4 ... 32 s: gossip/node/joiner.c tries more often */
-    uint64_t pause_s = UINT64_C(1) << (restart->tries < 5 ? restart->tries : 5);
+    uint64_t pause_s = UINT64_C(1) << MIN(restart->tries, 5);
     restart->tries++;
     restart->join_at_ns = sim->now_ns + pause_s * RF_SIM_S;
 }

@@ -13,6 +13,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -104,7 +105,7 @@ static void *send_garbage(void *context)
         at_us += passed_us;
         due += passed_us * packets_per_second;
         uint64_t due_max = (uint64_t)packets_per_second * 100000;
-        due = due < due_max ? due : due_max;
+        due = MIN(due, due_max);
         if (due < (uint64_t)BATCH * 1000000) {
             usleep(200);
             continue;

@@ -15,6 +15,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -123,7 +124,7 @@ static void read_answers(struct reader *reader, struct regfast_reader *local)
         const int member = member_of(owners[i].id);
         char id[32];
         char addr[32];
-        member_text(member < 0 ? 0 : member, id, addr);
+        member_text(MAX(0, member), id, addr);
         is_strange |= member < 0 || strcmp(addr, owners[i].addr) != 0 ||
                       owners[i].version != owners[0].version;
         answers.owners[i] = (uint8_t)member;
@@ -329,8 +330,7 @@ static void stream_ask(struct stream *stream)
         abort(); /* it is bounded here */
     }
     stream->under_way++;
-    stream->under_way_max =
-        stream->under_way > stream->under_way_max ? stream->under_way : stream->under_way_max;
+    stream->under_way_max = MAX(stream->under_way, stream->under_way_max);
 }
 
 static void stream_take(struct stream *stream)
@@ -445,7 +445,7 @@ SCENARIO(the_call_after_a_kill_succeeds_within_its_timeout)
             fail_msg("kill %llu, after %llu ms: %s", (unsigned long long)kills,
                      (unsigned long long)took_ms, error);
         }
-        slowest_ms = took_ms > slowest_ms ? took_ms : slowest_ms;
+        slowest_ms = MAX(took_ms, slowest_ms);
         assert_true(member_of(owner.id) >= 0);
         assert_int_not_equal(registry_of(regfast_last_registry(client)), registry);
         registry_begin(registry);

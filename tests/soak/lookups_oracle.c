@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -115,7 +116,7 @@ static bool find_known(int registry, const struct answers *answers, uint64_t *po
     bool is_found = false;
     pthread_mutex_lock(&oracle->mutex);
     const uint64_t oldest = oracle->known_count > KNOWN_MAX ? oracle->known_count - KNOWN_MAX : 0;
-    *position = *position > oracle->known_count ? oracle->known_count : *position;
+    *position = MIN(oracle->known_count, *position);
     while (!is_found && *position > oldest) {
         const struct known *known = &oracle->known[--*position % KNOWN_MAX];
         if (known->run < run_first) {

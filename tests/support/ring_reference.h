@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "core/ring/ring.h"
@@ -88,7 +89,7 @@ static inline int reference_compare(const void *a, const void *b)
     }
     size_t x_size = strlen(x->id);
     size_t y_size = strlen(y->id);
-    int order = memcmp(x->id, y->id, x_size < y_size ? x_size : y_size);
+    int order = memcmp(x->id, y->id, MIN(x_size, y_size));
     return order != 0 ? order : (x_size > y_size) - (x_size < y_size);
 }
 

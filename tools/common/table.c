@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
@@ -48,7 +49,7 @@ static size_t width_of(const char *text)
 static void widen(size_t *width, const char *cell)
 {
     size_t needed = width_of(cell);
-    *width = needed > *width ? needed : *width;
+    *width = MAX(needed, *width);
 }
 
 /* Widens each column to its widest cell. Columns never shrink here. */

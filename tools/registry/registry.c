@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -79,7 +80,7 @@ uint32_t rf_registry_limit_connections(const struct rf_registry_config *config)
     }
     const uint64_t left = limit.rlim_cur > always_open ? limit.rlim_cur - always_open : 2;
     const uint64_t wanted = FDS_KEPT + (config->allow_leases ? RF_LEASE_SOURCE_FDS_MAX : 0);
-    const uint64_t kept = left / 2 < wanted ? left / 2 : wanted;
+    const uint64_t kept = MIN(left / 2, wanted);
     return left - kept < config->server.connections_max ? (uint32_t)(left - kept)
                                                         : config->server.connections_max;
 }

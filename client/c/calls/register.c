@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -235,7 +236,7 @@ int regfast_exclusive_status(struct regfast_registration *registration,
     rf_exclusive_get_status(registration->exclusive, &status);
     status.size = ret_status->size;
     memset(ret_status, 0, status.size);
-    memcpy(ret_status, &status, status.size < sizeof(status) ? status.size : sizeof(status));
+    memcpy(ret_status, &status, MIN(status.size, sizeof(status)));
     return 0;
 }
 
@@ -686,7 +687,7 @@ int rf_registration_report_crash(struct regfast_registration *registration, uint
     if (rf_runner_set_weight(registration->runner, 0, false, nullptr) == -EPERM) {
         return leave(registration, timeout_ms);
     }
-    wait_ms(timeout_ms < CRASH_GOSSIP_MS ? timeout_ms : CRASH_GOSSIP_MS);
+    wait_ms(MIN(timeout_ms, CRASH_GOSSIP_MS));
     return code;
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/c/calls/request.h"
 #include "client/c/connection/watches.h"
@@ -86,7 +87,7 @@ int regfast_watch_status(struct regfast_watch *watch, struct regfast_watch_statu
     struct regfast_watch_status status = {.size = ret_status->size};
     get_status(watch, &status);
     memset(ret_status, 0, status.size);
-    memcpy(ret_status, &status, status.size < sizeof(status) ? status.size : sizeof(status));
+    memcpy(ret_status, &status, MIN(status.size, sizeof(status)));
     return 0;
 }
 

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -369,7 +370,7 @@ static ssize_t receive_some(struct rf_link *link, uint8_t *data, size_t size)
         return -errno;
     }
     link->is_readable = count == (ssize_t)size; /* a short read drained the socket */
-    return count < 0 ? 0 : count;
+    return MAX(0, count);
 }
 
 static ssize_t send_some(struct rf_link *link, const uint8_t *data, size_t size)
@@ -388,7 +389,7 @@ static ssize_t send_some(struct rf_link *link, const uint8_t *data, size_t size)
         return -errno;
     }
     set_waiting_to_send(link, count < (ssize_t)size);
-    return count < 0 ? 0 : count;
+    return MAX(0, count);
 }
 
 int rf_link_receive(struct rf_link *link, struct rf_session *session)

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/c/connection/pending.h"
 #include "client/c/connection/watches.h"
@@ -485,7 +486,7 @@ static uint64_t connection_next_ns(const struct regfast_client *client)
     } else if (client->calls.count == 0) {
         next_ns = client->connect_deadline_ns;
     }
-    return other_ns < next_ns ? other_ns : next_ns;
+    return MIN(other_ns, next_ns);
 }
 
 uint64_t rf_client_next_ns(const struct regfast_client *client)

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
@@ -520,9 +521,7 @@ uint64_t rf_session_deadline_ns(const struct rf_session *session)
     if (!session->is_heartbeat_pending) {
         return session->heartbeat_sent_ns + session->heartbeat_ns / 2;
     }
-    uint64_t last_ns = session->received_ns > session->heartbeat_sent_ns
-                           ? session->received_ns
-                           : session->heartbeat_sent_ns;
+    uint64_t last_ns = MAX(session->received_ns, session->heartbeat_sent_ns);
     return last_ns + session->heartbeat_ns;
 }
 

@@ -8,6 +8,7 @@
 #include <stdatomic.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/param.h>
 #include <sys/types.h>
 
 #include "client/c/connection/call.h"
@@ -86,5 +87,5 @@ struct regfast_client {
 static inline size_t rf_client_round_size(const struct regfast_client *client)
 {
     const int addresses_count = client->link.dial.addresses_count; /* 0 for an adopted socket */
-    return client->registries.count * (size_t)(addresses_count > 1 ? addresses_count : 1);
+    return client->registries.count * (size_t)MAX(addresses_count, 1);
 }

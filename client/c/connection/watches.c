@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/c/replica/tracker.h"
 #include "core/base/assert.h"
@@ -97,7 +98,7 @@ static int defer(struct regfast_watch *watch, const struct rf_wire_watch_reply *
                  uint64_t now_ns, struct rf_error *err)
 {
     uint64_t *publish_ns = &watch->client->watches.publish_ns;
-    const uint64_t due_ns = watch->ready_ns > now_ns ? watch->ready_ns : now_ns;
+    const uint64_t due_ns = MAX(watch->ready_ns, now_ns);
     *publish_ns = *publish_ns == 0 ? due_ns : rf_earlier(*publish_ns, due_ns);
     watch->is_deferred = true;
     return rf_replica_defer(watch->replica, page, now_ns, err);
@@ -317,7 +318,7 @@ static int on_heartbeat(struct regfast_client *client, uint64_t now_ns, struct r
     enum rf_cluster_state worst = RF_CLUSTER_CURRENT;
     bool has_waited = false;
     for (struct regfast_watch *watch = first(client); watch != nullptr; watch = next(watch)) {
-        worst = watch->state > worst ? watch->state : worst;
+        worst = MAX(watch->state, worst);
         rf_replica_heartbeat(watch->replica, now_ns);
         schedule_build(watch, now_ns);
         has_waited |= rf_replica_wait_for_members(watch->replica, client->session.heartbeat_ns / 2);

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/c/replica/options.h"
 #include "client/c/replica/own_members.h"
@@ -235,8 +236,8 @@ int regfast_local_match_many(struct regfast_reader *reader, const struct regfast
     int code = code_of(view);
     for (size_t done = 0; code == 0 && done < keys_count; done += BATCH) {
         const size_t left = keys_count - done;
-        count_scans(reader, view, left < BATCH ? left : BATCH);
-        code = match_batch(view, keys + done, left < BATCH ? left : BATCH, ret_owners + done);
+        count_scans(reader, view, MIN(left, BATCH));
+        code = match_batch(view, keys + done, MIN(left, BATCH), ret_owners + done);
     }
     rf_hazard_leave(reader->record);
     return code;

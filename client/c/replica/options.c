@@ -2,6 +2,7 @@
 #include "client/c/replica/options.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 int rf_client_read_options(const char *name, const void *options, size_t size_min, void *known,
                            size_t known_size, struct rf_error *err)
@@ -28,7 +29,7 @@ int rf_client_read_options(const char *name, const void *options, size_t size_mi
                                 name, size, known_size);
         }
     }
-    memcpy(known, options, size < known_size ? size : known_size);
+    memcpy(known, options, MIN(size, known_size));
     return 0;
 }
 

@@ -8,6 +8,7 @@
  */
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "gossip/serf/private.h"
@@ -17,9 +18,9 @@
 static void restore_clocks(struct rf_serf *serf, const struct rf_snapshot_clocks *clocks)
 {
     /* 0 means unknown; clocks start at 1. */
-    serf->member_time = clocks->member_time > 1 ? clocks->member_time : 1;
-    serf->event_time = clocks->event_time > 1 ? clocks->event_time : 1;
-    serf->query_time = clocks->query_time > 1 ? clocks->query_time : 1;
+    serf->member_time = MAX(clocks->member_time, 1);
+    serf->event_time = MAX(clocks->event_time, 1);
+    serf->query_time = MAX(clocks->query_time, 1);
     serf->event_time_min = clocks->event_time;
     serf->query_time_min = clocks->query_time;
 }
@@ -103,7 +104,7 @@ static void put_members(const struct rf_serf *serf, struct dump *dump, bool is_a
 int rf_serf_snapshot(const struct rf_serf *serf, uint8_t **ret_bytes, size_t *ret_size)
 {
     size_t records_max = serf->members.table.count + serf->previous.count;
-    records_max = records_max < RF_PREVIOUS_NODES_MAX ? records_max : RF_PREVIOUS_NODES_MAX;
+    records_max = MIN(records_max, RF_PREVIOUS_NODES_MAX);
     struct dump dump = {.records_left = records_max};
     dump.bytes = malloc((records_max + 2) * RF_SNAPSHOT_RECORD_SIZE_MAX);
     if (dump.bytes == nullptr) {

@@ -4,6 +4,7 @@
  */
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "gossip/serf/private.h"
@@ -67,7 +68,7 @@ struct sent_cursor {
 
 static size_t old_sent_count(const struct rf_serf *serf)
 {
-    return serf->old_count < OLD_MEMBERS_MAX ? serf->old_count : OLD_MEMBERS_MAX;
+    return MIN(serf->old_count, OLD_MEMBERS_MAX);
 }
 
 static const struct rf_member_entry *next_sent(const struct rf_serf *serf,

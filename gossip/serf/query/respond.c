@@ -2,6 +2,8 @@
  *
  * respond.c - sends and relays this node's query responses.
  */
+#include <sys/param.h>
+
 #include "gossip/serf/private.h"
 
 /* caps the amplification that a query can request */
@@ -26,7 +28,7 @@ static void relay_response(struct rf_serf *serf, const struct rf_serf_query *que
     if (rf_serf_message_encode(&message, &packer) < 0) {
         return; /* too large to relay; the direct response was sent */
     }
-    size_t wanted = query->relay_factor < RELAYS_MAX ? query->relay_factor : RELAYS_MAX;
+    size_t wanted = MIN(query->relay_factor, RELAYS_MAX);
     struct rf_node *relays[RELAYS_MAX];
     size_t relays_count = rf_node_table_pick(rf_swim_nodes(serf->swim), rf_swim_random(serf->swim),
                                              is_relay, rf_swim_self(serf->swim), relays, wanted);

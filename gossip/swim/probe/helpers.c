@@ -6,6 +6,8 @@
  * Recent senders are preferred here. A registry also uses another registry, because the registries
  * are often the only survivors.
  */
+#include <sys/param.h>
+
 #include "gossip/swim/private.h"
 
 /* probe intervals within which any live peer sends us a packet */
@@ -80,10 +82,10 @@ size_t rf_swim_choose_helpers(struct rf_swim *swim, uint64_t now_ns, const struc
 {
     struct helper_context context = {swim->self, target};
     const size_t wanted = swim->config.indirect_checks;
-    size_t count = rf_recent_senders_pick(
-        &swim->recent_senders, &swim->nodes,
-        rf_swim_intervals_ago_ns(swim, now_ns, RF_SWIM_RECENT_INTERVALS), is_helper, &context,
-        helpers, wanted < RF_RECENT_SENDERS_MAX ? wanted : RF_RECENT_SENDERS_MAX);
+    size_t count =
+        rf_recent_senders_pick(&swim->recent_senders, &swim->nodes,
+                               rf_swim_intervals_ago_ns(swim, now_ns, RF_SWIM_RECENT_INTERVALS),
+                               is_helper, &context, helpers, MIN(wanted, RF_RECENT_SENDERS_MAX));
     *ret_recent = (uint32_t)count;
     struct rf_node *more[RF_SWIM_GOSSIP_NODES_MAX];
     size_t more_count = rf_node_table_pick(&swim->nodes, &swim->random, is_helper, &context, more,

@@ -2,6 +2,8 @@
  *
  * probe.c - failure detection: this node's own probes. See docs/internals/gossip.md.
  */
+#include <sys/param.h>
+
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "gossip/swim/private.h"
@@ -69,9 +71,8 @@ static void start_recheck(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_
     RF_ASSERT(!recheck->is_active && refused->is_refused);
     const struct rf_swim_config *config = &swim->config;
     uint64_t tcp_ping_ns = refused->refused_ns + config->probe_interval_ns;
-    *recheck = (struct rf_swim_probe){.is_recheck = true,
-                                      .tcp_ping_ns = tcp_ping_ns > now_ns ? tcp_ping_ns : now_ns,
-                                      .indirect_at_ns = now_ns};
+    *recheck = (struct rf_swim_probe){
+        .is_recheck = true, .tcp_ping_ns = MAX(tcp_ping_ns, now_ns), .indirect_at_ns = now_ns};
     recheck->expiry_ns = recheck->tcp_ping_ns + config->probe_timeout_ns;
     probe_start(swim, recheck, refused->node);
 }
@@ -335,7 +336,7 @@ static void on_refused(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_pro
 {
     RF_ASSERT(probe->is_refused && !probe->is_recheck);
     uint64_t end_ns = now_ns + swim->config.probe_interval_ns - swim->config.probe_timeout_ns;
-    end_ns = end_ns > probe->indirect_at_ns ? end_ns : probe->indirect_at_ns;
+    end_ns = MAX(end_ns, probe->indirect_at_ns);
     probe->expiry_ns = rf_earlier(probe->expiry_ns, end_ns);
     if (!probe->is_indirect) {
         probe_indirect(swim, now_ns, probe);

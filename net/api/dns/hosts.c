@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "core/base/random.h"
@@ -137,7 +138,7 @@ static uint32_t weight_factor(const struct rf_dns_hosts *hosts, const struct rf_
     for (size_t i = 0; i < hosts->counts[RF_DNS_HOSTS_SERVICE]; i++) {
         const uint32_t weight = hosts->entries[hosts->lists[RF_DNS_HOSTS_SERVICE][i]].weight;
         first = i == 0 ? weight : first;
-        max = weight > max ? weight : max;
+        max = MAX(weight, max);
         keeps_ratios &= haproxy_weight(weight) * first == haproxy_weight(first) * weight;
     }
     return keeps_ratios ? 1 : (UINT16_MAX + 1) / max;

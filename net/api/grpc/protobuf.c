@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/api/grpc/protobuf.h"
 
+#include <sys/param.h>
+
 #include "core/base/assert.h"
 #include "core/base/text.h"
 #include "core/encoding/bytes.h"
@@ -71,9 +73,7 @@ const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescri
                                struct rf_slice bytes, struct rf_writer *memory)
 {
     const size_t fields_size = DECODED_SIZE_MIN + bytes.size * DECODED_PER_BYTE;
-    struct arena arena = {.left = bytes.size + (fields_size < DECODED_FIELDS_SIZE_MAX
-                                                    ? fields_size
-                                                    : DECODED_FIELDS_SIZE_MAX)};
+    struct arena arena = {.left = bytes.size + MIN(fields_size, DECODED_FIELDS_SIZE_MAX)};
     const bool is_renewal = call->method == RF_METHOD_REGISTER;
     const bool is_critical = !is_renewal && rf_buffer_pool_is_critical(memory->pool);
     memory->critical_kib = is_renewal ? UINT16_MAX : 0;

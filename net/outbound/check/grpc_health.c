@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 constexpr int PREFIX_SIZE = 5;    /* of a frame: a flag for compression, and the size, big-endian */
 constexpr int TAG_SERVICE = 0x0a; /* field 1, length-delimited */
@@ -45,7 +46,7 @@ void rf_grpc_health_take_header(struct rf_grpc_health *response, struct rf_slice
 void rf_grpc_health_take_body(struct rf_grpc_health *response, struct rf_slice bytes)
 {
     const size_t room = sizeof(response->start) - response->start_size;
-    const size_t size = bytes.size < room ? bytes.size : room;
+    const size_t size = MIN(bytes.size, room);
     memcpy(response->start + response->start_size, bytes.data, size);
     response->start_size += size;
 }

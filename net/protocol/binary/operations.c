@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/protocol/binary/operations.h"
 
+#include <sys/param.h>
+
 #include "net/protocol/binary/lease.h"
 #include "net/protocol/binary/watch.h"
 #include "net/service/work.h"
@@ -12,7 +14,7 @@ constexpr int WATCH_WORK_SIZE = 128; /* of starting one */
 static size_t page_space(const struct run *run)
 {
     size_t space = out_space(run);
-    return space < RF_WIRE_PAGE_SIZE_MAX ? space : RF_WIRE_PAGE_SIZE_MAX;
+    return MIN(space, RF_WIRE_PAGE_SIZE_MAX);
 }
 
 /* Ends a page. A page that was truncated only because the buffer was nearly full is discarded, so

@@ -2,6 +2,7 @@
 #include "net/protocol/binary/watch_page.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 
@@ -111,7 +112,7 @@ size_t rf_watch_page_encode(struct rf_watch_cursor *cursor, const struct rf_grou
                             uint32_t request_id, uint8_t *out, size_t out_size)
 {
     RF_ASSERT(rf_watch_is_behind(cursor, group));
-    const size_t space = out_size < RF_WIRE_PAGE_SIZE_MAX ? out_size : RF_WIRE_PAGE_SIZE_MAX;
+    const size_t space = MIN(out_size, RF_WIRE_PAGE_SIZE_MAX);
     if (group == nullptr) {
         return encode_absent(cursor, catalog, instance, request_id, out, space);
     }

@@ -2,6 +2,7 @@
 #include "net/protocol/dns/message.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/encoding/bytes.h"
@@ -102,10 +103,9 @@ enum rf_dns_code rf_dns_query_decode(const uint8_t *data, size_t size,
 static size_t reply_size_max(const struct rf_dns_query *query, enum rf_dns_transport transport)
 {
     const size_t wanted = query->datagram_size_max;
-    return transport == RF_DNS_TCP             ? RF_DNS_REPLY_SIZE_MAX
-           : wanted < DATAGRAM_SIZE_PLAIN      ? DATAGRAM_SIZE_PLAIN
-           : wanted > RF_DNS_DATAGRAM_SIZE_MAX ? RF_DNS_DATAGRAM_SIZE_MAX
-                                               : wanted;
+    return transport == RF_DNS_TCP        ? RF_DNS_REPLY_SIZE_MAX
+           : wanted < DATAGRAM_SIZE_PLAIN ? DATAGRAM_SIZE_PLAIN
+                                          : MIN(RF_DNS_DATAGRAM_SIZE_MAX, wanted);
 }
 
 struct rf_dns_reply rf_dns_reply_begin(const struct rf_dns_query *query,

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/protocol/http/parser.h"
 
+#include <sys/param.h>
+
 #include "core/base/assert.h"
 #include "net/base/scan.h"
 
@@ -219,7 +221,7 @@ static size_t read_line(struct rf_http_parser *parser, struct rf_rpc *call, cons
 {
     RF_ASSERT(parser->head_size <= RF_RPC_HEAD_SIZE_MAX);
     const size_t size_max = RF_RPC_HEAD_SIZE_MAX - parser->head_size;
-    const uint8_t *end = memchr(in, '\n', in_size < size_max ? in_size : size_max);
+    const uint8_t *end = memchr(in, '\n', MIN(in_size, size_max));
     if (end == nullptr) {
         if (in_size >= size_max) {
             rf_rpc_refuse_head(call, parser->step == REQUEST_LINE ? 414 : 431);
@@ -242,7 +244,7 @@ static size_t read_data(struct rf_http_parser *parser, struct rf_rpc *call, cons
                         size_t in_size)
 {
     RF_ASSERT(parser->left > 0);
-    const size_t size = parser->left < in_size ? parser->left : in_size;
+    const size_t size = MIN(parser->left, in_size);
     rf_rpc_add_body(call, in, size);
     parser->left -= size;
     if (parser->left == 0 && parser->is_chunked) {

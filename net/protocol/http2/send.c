@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/protocol/http2/send.h"
 
+#include <sys/param.h>
+
 #include "core/base/assert.h"
 #include "net/api/api.h"
 
@@ -66,7 +68,7 @@ static ssize_t on_read_body(nghttp2_session *nghttp2, int32_t id, uint8_t *, siz
         return NGHTTP2_ERR_PAUSE;
     }
     const size_t space = (size_t)(session->out_end - session->out) - RF_HTTP2_HEAD_SIZE;
-    const size_t size_max = space < window ? space : window;
+    const size_t size_max = MIN(space, window);
     *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
     if (size > size_max) {
         return (ssize_t)size_max;

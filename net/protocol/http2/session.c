@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/protocol/http2/session.h"
 
+#include <sys/param.h>
+
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/countof.h"
@@ -122,7 +124,7 @@ int rf_http2_count_reset(struct rf_http2_session *session)
     const uint64_t now_ns = session->context->now_ns;
     const uint64_t each_ns = RF_S / RF_HTTP2_RESETS_PER_S;
     session->work += WORK_PER_RESET;
-    session->resets_ns = (session->resets_ns > now_ns ? session->resets_ns : now_ns) + each_ns;
+    session->resets_ns = MAX(session->resets_ns, now_ns) + each_ns;
     if (session->resets_ns - now_ns <= RF_HTTP2_RESETS_BURST * each_ns) {
         return 0;
     }

@@ -2,6 +2,7 @@
 #include "net/server/dns/udp.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/clock.h"
 
@@ -105,7 +106,7 @@ void rf_dns_udp_retry(struct rf_dns_udp *udp)
     const size_t total = udp->waiting_count;
     udp->waiting_count = 0; /* those that still wait move to the front */
     for (size_t at = 0; at < total; at += RF_DNS_BATCH_MAX) {
-        const size_t count = total - at < RF_DNS_BATCH_MAX ? total - at : RF_DNS_BATCH_MAX;
+        const size_t count = MIN(total - at, RF_DNS_BATCH_MAX);
         memcpy(udp->received, &udp->waiting[at], count * sizeof(udp->received[0]));
         answer(udp, count);
     }

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
@@ -262,7 +263,7 @@ static size_t read_request(char *bytes, size_t item_size, size_t count, void *co
 {
     struct rf_etcd_call *call = context;
     const size_t unsent_size = call->unsent.end - call->unsent.start;
-    const size_t size = unsent_size < item_size * count ? unsent_size : item_size * count;
+    const size_t size = MIN(unsent_size, item_size * count);
     if (size == 0) {
         call->is_paused = true;
         return CURL_READFUNC_PAUSE;

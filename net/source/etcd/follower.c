@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "core/base/backoff.h"
@@ -76,7 +77,7 @@ void rf_etcd_follower_skip(const struct rf_etcd_follower *follower, struct rf_sl
                            const char *reason)
 {
     char text[RF_ETCD_KEY_SIZE];
-    snprintf(text, sizeof(text), "%.*s", (int)(key.size < sizeof(text) ? key.size : sizeof(text)),
+    snprintf(text, sizeof(text), "%.*s", (int)MIN(key.size, sizeof(text)),
              key.size > 0 ? (const char *)key.data : "");
     rf_mirror_skip(follower->config.mirror, follower->prefix, text, reason);
 }
@@ -120,8 +121,7 @@ static int describe_cancel(const Etcd__WatchResponse *response, struct rf_error 
     char reason[RF_ERROR_TEXT_SIZE / 2] = "its revision is compacted";
     if (response->cancel_reason.len > 0) {
         const size_t size = response->cancel_reason.len;
-        snprintf(reason, sizeof(reason), "%.*s",
-                 (int)(size < sizeof(reason) ? size : sizeof(reason)),
+        snprintf(reason, sizeof(reason), "%.*s", (int)MIN(size, sizeof(reason)),
                  response->cancel_reason.data);
         rf_text_clean(reason);
     }

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/countof.h"
 #include "core/base/text.h"
@@ -131,7 +132,7 @@ static void read_weight(const struct format *format, const json_t *json, struct 
                               : json_is_number(json);
     weight = is_given && weight >= format->weight_min ? weight : format->weight_default;
     member->has_weight = true;
-    member->weight = weight < RF_REPLICAS_MAX ? weight : RF_REPLICAS_MAX;
+    member->weight = MIN(weight, RF_REPLICAS_MAX);
     member->replicas_tag = member->weight * RF_REPLICAS_DEFAULT / format->weight_default;
 }
 

@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
@@ -303,7 +304,7 @@ static void report(struct source *source)
             return;
         }
         proven_ns = rf_earlier(proven_ns, prefix->follower.proven_ns);
-        highest = revision > highest ? revision : highest;
+        highest = MAX(revision, highest);
     }
     if (source->confirmed_ns == 0 && proven_ns != 0) {
         rf_mirror_visit(source->mirror, add_changed, source); /* etcd may no longer have them */

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
@@ -218,7 +219,7 @@ static bool report_freshness(struct rf_kubernetes_source *source)
         is_pending |= !status.has_listed && status.failure == nullptr;
         confirmed_ns =
             rf_earlier(confirmed_ns, status.has_listed ? status.confirmed_ns : source->started_ns);
-        version = status.version > version ? status.version : version;
+        version = MAX(status.version, version);
     }
     if (!has_listed || is_pending || confirmed_ns == source->confirmed_ns) {
         return false;

@@ -8,6 +8,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "tests/sim/cluster/private.h"
@@ -118,8 +119,7 @@ static void check_queues(struct rf_sim_node *node)
 {
     const struct rf_swim *swim = node->serf->swim;
     if (swim->nodes.count > node->nodes_seen || swim->user_members_count > node->nodes_seen) {
-        node->nodes_seen = swim->nodes.count > swim->user_members_count ? swim->nodes.count
-                                                                        : swim->user_members_count;
+        node->nodes_seen = MAX(swim->nodes.count, swim->user_members_count);
         node->transmit_limit =
             rf_broadcast_transmit_limit(swim->config.retransmit_mult, node->nodes_seen);
         if (node->transmit_limit < RF_SWIM_TRANSMITS_MIN) {

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/countof.h"
@@ -108,8 +109,8 @@ static void schedule(struct rf_sim *sim, uint32_t index)
     if (node->serf != nullptr && node->resume_at_ns == 0) {
         deadline_ns = rf_serf_deadline_ns(node->serf);
         deadline_ns = deadline_ns == UINT64_MAX ? deadline_ns : deadline_ns + node->behind_ns;
-        deadline_ns = deadline_ns < sim->now_ns ? sim->now_ns : deadline_ns;
-        deadline_ns = deadline_ns < node->busy_until_ns ? node->busy_until_ns : deadline_ns;
+        deadline_ns = MAX(sim->now_ns, deadline_ns);
+        deadline_ns = MAX(node->busy_until_ns, deadline_ns);
     }
     rf_sim_tick_set(sim, index, deadline_ns);
 }
@@ -649,7 +650,7 @@ void rf_sim_hold(struct rf_sim *sim, size_t index, uint64_t duration_ns)
 {
     struct rf_sim_node *node = &sim->nodes[index];
     uint64_t until_ns = sim->now_ns + duration_ns;
-    node->held_until_ns = until_ns > node->held_until_ns ? until_ns : node->held_until_ns;
+    node->held_until_ns = MAX(until_ns, node->held_until_ns);
 }
 
 /* Delivers the backlog in the driver's order: some packets, timers, more packets, streams. */
@@ -685,8 +686,7 @@ static void on_arrival(struct rf_sim *sim, const struct rf_sim_event *event)
         backlog_add(sim, node, event->packet);
         return;
     }
-    uint64_t at_ns =
-        node->busy_until_ns > node->held_until_ns ? node->busy_until_ns : node->held_until_ns;
+    uint64_t at_ns = MAX(node->busy_until_ns, node->held_until_ns);
     if (at_ns > sim->now_ns) {
         struct rf_sim_event later = *event;
         later.at_ns = at_ns;
@@ -722,7 +722,7 @@ void rf_sim_run(struct rf_sim *sim, uint64_t duration_ns)
     for (;;) {
         uint64_t event_ns = rf_sim_next_ns(sim);
         uint64_t tick_ns = sim->ticks_count > 0 ? sim->nodes[sim->ticks[0]].tick_at_ns : UINT64_MAX;
-        if ((event_ns < tick_ns ? event_ns : tick_ns) > end_ns) {
+        if (MIN(event_ns, tick_ns) > end_ns) {
             break;
         }
         sim->events++;

@@ -6,6 +6,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/countof.h"
@@ -98,7 +99,7 @@ struct rf_sim_event rf_sim_pop(struct rf_sim *sim)
     size_t i = 0;
     for (;;) {
         size_t child = HEAP_ARITY * i + 1;
-        size_t end = child + HEAP_ARITY < sim->heap_count ? child + HEAP_ARITY : sim->heap_count;
+        size_t end = MIN(child + HEAP_ARITY, sim->heap_count);
         size_t least = child;
         for (size_t k = child + 1; k < end; k++) {
             least = is_before(&sim->heap[k], &sim->heap[least]) ? k : least;
@@ -146,7 +147,7 @@ static void tick_down(struct rf_sim *sim, size_t location)
     uint32_t index = sim->ticks[location];
     for (;;) {
         size_t child = HEAP_ARITY * location + 1;
-        size_t end = child + HEAP_ARITY < sim->ticks_count ? child + HEAP_ARITY : sim->ticks_count;
+        size_t end = MIN(child + HEAP_ARITY, sim->ticks_count);
         size_t least = child;
         for (size_t k = child + 1; k < end; k++) {
             least = ticks_before(sim, sim->ticks[k], sim->ticks[least]) ? k : least;

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "tests/sim/cluster/private.h"
@@ -257,7 +258,7 @@ static void fail_exchange(struct rf_sim *sim, uint64_t at_ns, uint32_t opener,
     packet->generation = about->generation;
     packet->expect = about->expect;
     packet->code = code;
-    rf_sim_push(sim, (struct rf_sim_event){.at_ns = at_ns > sim->now_ns ? at_ns : sim->now_ns,
+    rf_sim_push(sim, (struct rf_sim_event){.at_ns = MAX(at_ns, sim->now_ns),
                                            .type = RF_SIM_EVENT_REPLY,
                                            .to = opener,
                                            .packet = packet});

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/countof.h"
 
@@ -29,7 +30,7 @@ static const int limits_ms[BOUNDS_COUNT] = {
 
 static void record(struct world *world, enum bound bound, int slot, int age_ms)
 {
-    worst_ms[bound] = age_ms > worst_ms[bound] ? age_ms : worst_ms[bound];
+    worst_ms[bound] = MAX(age_ms, worst_ms[bound]);
     if (age_ms > limits_ms[bound] && world->failure[0] == '\0') {
         snprintf(world->failure, sizeof(world->failure), "%d ms: %s at registry %d for %d ms",
                  world->now_ms, bound_names[bound], slot, age_ms);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -469,7 +470,7 @@ static void renew(struct run *run, struct process *process)
     }
     const int due_ms = process->began_ms + TTL_MS / 3;
     process->tries_count = 0;
-    process->next_ms = due_ms > process->next_ms ? due_ms : process->next_ms;
+    process->next_ms = MAX(due_ms, process->next_ms);
     process->is_alive = !process->is_deleting;
 }
 

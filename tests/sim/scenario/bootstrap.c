@@ -5,6 +5,7 @@
  */
 #include <math.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/countof.h"
@@ -41,7 +42,7 @@ static double run_one(struct rf_run *run, size_t members, uint64_t seed, uint64_
     for (size_t i = 0; i < members; i++) {
         const struct rf_sim_traffic *traffic = &sim.nodes[i].traffic;
         uint64_t bytes = traffic->packet_bytes + traffic->stream_bytes;
-        *ret_bytes_max = bytes > *ret_bytes_max ? bytes : *ret_bytes_max;
+        *ret_bytes_max = MAX(bytes, *ret_bytes_max);
     }
     if (is_done) {
         size_t views = rf_sim_checkpoint(&sim);

@@ -4,6 +4,7 @@
  * the registries have detected all.
  */
 #include <math.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/countof.h"
@@ -165,7 +166,7 @@ void rf_scenario_mass_failure(struct rf_run *run)
     RF_ASSERT(run->members > 2 * REGISTRIES);
     for (size_t i = 0; i < (run->has_members ? 1 : RF_COUNTOF(sizes)); i++) {
         const size_t members = run->has_members ? run->members : sizes[i];
-        const size_t twentieth = members / 20 > REGISTRIES ? members / 20 : REGISTRIES;
+        const size_t twentieth = MAX(members / 20, REGISTRIES);
         report_deaths(run, members, REGISTRIES, members / 2, &false_deaths);
         report_deaths(run, members, REGISTRIES, twentieth, &false_deaths);
         if (twentieth > REGISTRIES) {

@@ -7,6 +7,7 @@
  */
 #include <math.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/countof.h"
@@ -106,9 +107,7 @@ static void join_step(struct rf_sim *sim, void *context)
     process->joins_done = node->joins_done;
     /* with none, it waits for a peer to reconnect */
     (void)rf_sim_rejoin(sim, process->index, process->known_max);
-    process->known_max = 2 * process->known_max < RF_SERF_JOIN_ADDRESSES_MAX
-                             ? 2 * process->known_max
-                             : RF_SERF_JOIN_ADDRESSES_MAX;
+    process->known_max = MIN(2 * process->known_max, RF_SERF_JOIN_ADDRESSES_MAX);
     uint64_t pause_s = process->tries < 5 ? UINT64_C(1) << process->tries : PAUSE_MAX_S;
     process->tries++;
     rf_sim_at(sim, sim->now_ns + pause_s * RF_SIM_S, join_step, process);
@@ -149,7 +148,7 @@ static uint64_t plan(struct rf_sim *sim, const struct kind *kind, const struct r
                   take_snapshot, process);
         rf_sim_at(sim, end_ns, end_process, process);
         rf_sim_at(sim, process->restart_ns, start_process, process);
-        last_ns = process->restart_ns > last_ns ? process->restart_ns : last_ns;
+        last_ns = MAX(process->restart_ns, last_ns);
         count++;
     }
     return last_ns;

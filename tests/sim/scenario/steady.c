@@ -3,6 +3,8 @@
  * steady.c - ten members of an idle cluster crash over time. Measures traffic after compression,
  * without IP, UDP and TCP headers.
  */
+#include <sys/param.h>
+
 #include "core/base/assert.h"
 #include "tests/sim/scenario/scenarios.h"
 
@@ -47,7 +49,7 @@ void rf_scenario_steady(struct rf_run *run)
         rf_samples_add(&rates, (packet_bytes + (double)(after.stream_bytes - before.stream_bytes)) /
                                    node_s);
         double healed_s = rf_run_heal(&sim, 300 * RF_SIM_S);
-        equal_after_s = healed_s > equal_after_s ? healed_s : equal_after_s;
+        equal_after_s = MAX(healed_s, equal_after_s);
         for (size_t k = 0; k < sim.nodes_count; k++) {
             if (sim.nodes[k].serf != nullptr) {
                 double failed = (double)sim.nodes[k].changes[RF_MEMBER_CHANGE_FAILED];

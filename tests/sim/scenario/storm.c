@@ -6,6 +6,7 @@
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/countof.h"
@@ -72,7 +73,7 @@ static double run_one(struct rf_run *run, size_t i, const struct storm *storm)
         joinings[k] = (struct rf_joining){.index = k, .seeds_count = SEEDS_OF_ALL};
         rf_sim_at(&sim, end_ns, end_process, &joinings[k]);
         rf_sim_at(&sim, start_ns, start_process, &joinings[k]);
-        last_ns = start_ns > last_ns ? start_ns : last_ns;
+        last_ns = MAX(start_ns, last_ns);
     }
     sim.network.loss_ppm = storm->loss_percent * RF_SIM_PERCENT;
     rf_sim_run(&sim, last_ns - sim.now_ns);

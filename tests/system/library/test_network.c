@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -195,7 +196,7 @@ static void calls_after_a_cut_do_not_try_what_was_discovered_first(void **)
         unsigned unused;
         (void)shutdown(find_connection(&unused), SHUT_RDWR);
         uint64_t time_ms = ask_ms();
-        worst_ms = time_ms > worst_ms ? time_ms : worst_ms;
+        worst_ms = MAX(time_ms, worst_ms);
     }
     printf("slowest call after a cut, with silent addresses discovered: %llu ms\n",
            (unsigned long long)worst_ms);

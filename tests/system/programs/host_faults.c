@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -132,7 +133,7 @@ EXPORT ssize_t write(int fd, const void *bytes, size_t size)
     }
     const int64_t room = fault->number - status.st_size;
     if (room > 0) {
-        return next(fd, bytes, size < (size_t)room ? size : (size_t)room);
+        return next(fd, bytes, MIN(size, (size_t)room));
     }
     if (applies(FULL_DISK)) {
         errno = ENOSPC;

@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stddef.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -82,7 +83,7 @@ static void *run_client(void *context)
         held -= (size_t)count * REQUEST_SIZE;
         memmove(data, data + (size_t)count * REQUEST_SIZE, held);
         for (uint32_t left = count, first = answered + WINDOW; left > 0 && is_open;) {
-            uint32_t part = left < WINDOW ? left : WINDOW;
+            uint32_t part = MIN(left, WINDOW);
             is_open = send_requests(fd, first, part);
             first += part;
             left -= part;

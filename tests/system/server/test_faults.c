@@ -9,6 +9,7 @@
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stddef.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 #include <fcntl.h>
@@ -96,7 +97,7 @@ static int send_some(const struct client *client, struct conversation *talk, int
         size_t size = client->frame_size - talk->out.at;
         if (talk->out.at == 0 && client->frame_size == SMALL_SIZE) { /* merged */
             uint32_t count = client->window - (talk->out.id - talk->in.id);
-            count = count > 64 ? 64 : count;
+            count = MIN(64, count);
             for (uint32_t i = 0; i < count; i++) {
                 put_frame(batch + (size_t)i * SMALL_SIZE, SMALL_SIZE, talk->out.id + i);
             }
@@ -109,7 +110,7 @@ static int send_some(const struct client *client, struct conversation *talk, int
         }
         for (size_t left = (size_t)sent; left > 0;) {
             size_t part = client->frame_size - talk->out.at;
-            part = part < left ? part : left;
+            part = MIN(part, left);
             stream_advance(&talk->out, client->frame_size, part);
             left -= part;
         }
@@ -121,7 +122,7 @@ static void check(struct client *client, struct conversation *talk, ssize_t rece
 {
     for (size_t at = 0; at < (size_t)received;) {
         size_t part = client->frame_size - talk->in.at;
-        part = part < (size_t)received - at ? part : (size_t)received - at;
+        part = MIN(part, (size_t)received - at);
         client->is_wrong |= memcmp(talk->data + at, talk->in.frame + talk->in.at, part) != 0;
         uint32_t before = talk->in.id;
         stream_advance(&talk->in, client->frame_size, part);

@@ -6,6 +6,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 #include <fcntl.h>
@@ -114,7 +115,7 @@ static void server_waits_for_a_reader_that_takes_bytes_however_few(void **)
     assert_true(header.payload_size <= sizeof(payload));
     size_t got = 0;
     for (uint64_t end_ms = test_now_ms() + (uint64_t)3 * STALL_MS; test_now_ms() < end_ms;) {
-        size_t part = header.payload_size - got < 200 ? header.payload_size - got : 200;
+        size_t part = MIN(header.payload_size - got, 200);
         assert_true(test_receive(fd, payload + got, part)); /* 10 KB/s at most */
         got += part;
         test_sleep_ms(20);

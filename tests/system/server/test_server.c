@@ -6,6 +6,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -46,7 +47,7 @@ static void *send_in_pieces(void *context)
     size_t at = 0;
     while (at < sender->size) {
         size_t piece = 1 + rf_random_below(&random, rf_random_below(&random, 4) == 0 ? 20000 : 60);
-        piece = piece > sender->size - at ? sender->size - at : piece;
+        piece = MIN(sender->size - at, piece);
         test_send(sender->fd, sender->data + at, piece);
         at += piece;
     }

@@ -5,6 +5,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 #include <sys/resource.h>
@@ -282,7 +283,7 @@ static void watches_and_requests_share_a_connection(void **)
             assert_int_equal(
                 rf_wire_watch_reply_decode(payload, header.payload_size, &reply, nullptr), 0);
             is_told[header.request_id - 1000000] = true;
-            seen = reply.head.version > seen ? reply.head.version : seen;
+            seen = MAX(reply.head.version, seen);
         }
     }
     for (int watch = 0; watch < 2 && seen < version;) { /* the last change, for both */
@@ -397,7 +398,7 @@ static void many_watchers_are_all_told_from_one_page(void **)
     static int fds[WATCHERS];
     struct rlimit limit;
     getrlimit(RLIMIT_NOFILE, &limit); /* both ends are this process's */
-    limit.rlim_cur = limit.rlim_max < 4096 ? limit.rlim_max : 4096;
+    limit.rlim_cur = MIN(limit.rlim_max, 4096);
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
     for (int i = 0; i < WATCHERS; i++) {
         fds[i] = connect_watch("web", 0, 0);

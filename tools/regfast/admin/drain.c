@@ -4,6 +4,7 @@
  */
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/clock.h"
 #include "core/base/text.h"
@@ -183,7 +184,7 @@ static int await_handover(const struct cli_options *options, const char *path, j
 {
     const char *id = options->arguments[1];
     const uint64_t start_ns = rf_clock_ns();
-    const uint64_t wait_ms = options->wait_ms > STATUS_AGE_MS ? options->wait_ms : STATUS_AGE_MS;
+    const uint64_t wait_ms = MAX(options->wait_ms, STATUS_AGE_MS);
     struct progress shown = {};
     struct rf_error err = {};
     (void)fflush(stdout);

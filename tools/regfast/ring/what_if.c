@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/c/replica/member_list.h"
 #include "core/base/grow.h"
@@ -400,7 +401,7 @@ static void print_moves(const struct plan *plan, size_t rows_max)
     static const struct rf_column columns[] = {
         {"FROM", RF_TEXT}, {"TO", RF_TEXT}, {"KEYS", RF_NUMBER}};
     struct rf_table table = {RF_TABLE(columns)};
-    size_t shown = plan->moves_count < rows_max ? plan->moves_count : rows_max;
+    size_t shown = MIN(plan->moves_count, rows_max);
     unsigned __int128 rest = sum_of(plan);
     for (size_t i = 0; i < shown; i++) {
         const struct rf_ring_move *move = &plan->moves[i];
@@ -456,7 +457,7 @@ static void print_rows(struct plan *plan, size_t rows_max)
                                                {"WEIGHT AFTER", RF_NUMBER},
                                                {"SHARE AFTER", RF_NUMBER}};
     struct rf_table table = {RF_TABLE(columns)};
-    const size_t shown = plan->rows_count < rows_max ? plan->rows_count : rows_max;
+    const size_t shown = MIN(plan->rows_count, rows_max);
     qsort(plan->rows, plan->rows_count, sizeof(plan->rows[0]), compare_changes);
     qsort(plan->rows, shown, sizeof(plan->rows[0]), compare_naturally);
     for (size_t i = 0; i < shown; i++) {

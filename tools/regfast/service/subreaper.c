@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -71,7 +72,7 @@ static void read_children(char text[CHILDREN_TEXT_SIZE])
 {
     const int fd = open("/proc/thread-self/children", O_RDONLY);
     const ssize_t size = fd < 0 ? 0 : read(fd, text, CHILDREN_TEXT_SIZE - 1);
-    text[size > 0 ? size : 0] = '\0';
+    text[MAX(size, 0)] = '\0';
     if (fd >= 0) {
         (void)close(fd);
     }

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/time.h>
 #include <unistd.h>
 
@@ -137,7 +138,7 @@ static pid_t parent_of(pid_t pid)
     }
     const ssize_t size = read(fd, text, sizeof(text) - 1);
     (void)close(fd);
-    text[size > 0 ? size : 0] = '\0';
+    text[MAX(size, 0)] = '\0';
     const char *name_end = strrchr(text, ')'); /* followed by the state and the parent */
     return name_end != nullptr && strlen(name_end) > 4 ? (pid_t)strtol(name_end + 4, nullptr, 10)
                                                        : 0;

@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -32,7 +33,7 @@ static void uniform_draws_are_whole_orders_of_all_keys(void **)
     rf_bench_draw_uniform(draws, count, KEYS, 3);
     for (size_t first = 0; first < count; first += KEYS) {
         unsigned seen[KEYS] = {};
-        size_t end = first + KEYS < count ? first + KEYS : count;
+        size_t end = MIN(first + KEYS, count);
         for (size_t i = first; i < end; i++) {
             assert_uint_in_range(draws[i], 0, KEYS - 1);
             assert_int_equal(++seen[draws[i]], 1);

@@ -8,6 +8,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -77,7 +78,7 @@ static void receive(const uint8_t *data, size_t size)
     while (size > 0) {
         size_t buffer_size;
         uint8_t *capacity = rf_session_input_buffer(&session, &buffer_size);
-        size_t taken = size < buffer_size ? size : buffer_size;
+        size_t taken = MIN(size, buffer_size);
         memcpy(capacity, data, taken);
         rf_session_received(&session, taken);
         data += taken;
@@ -199,7 +200,7 @@ static void session_replies_come_in_order_however_they_are_cut(void **)
         for (size_t at = 0; at < stream_size; at += step) {
             struct rf_session_event event;
             int code;
-            receive(stream + at, step < stream_size - at ? step : stream_size - at);
+            receive(stream + at, MIN(step, stream_size - at));
             while ((code = next(&event)) == 1) {
                 struct rf_wire_match_reply reply;
                 assert_ptr_equal(event.token, &tokens[count++]);
@@ -520,7 +521,7 @@ static void session_output_is_the_same_however_it_is_sent(void **)
         size_t size;
         const uint8_t *out = rf_session_output(&session, &size);
         size_t taken = rf_random_below(&random, 20);
-        taken = taken < size ? taken : size;
+        taken = MIN(taken, size);
         for (size_t j = 0; j < taken; j++) {
             got[got_size++] = out[j];
             if (got_size == RF_WIRE_HEADER_SIZE) {

@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 #include <jansson.h>
@@ -124,8 +125,7 @@ static int parse(struct rf_parser *parser, struct rf_slice message, size_t piece
     int last = RF_PARSED_NOTHING;
     size_t count = 0;
     while (message.size > 0 && last >= 0) {
-        struct rf_slice piece =
-            rf_slice(message.data, message.size < piece_size ? message.size : piece_size);
+        struct rf_slice piece = rf_slice(message.data, MIN(message.size, piece_size));
         message = rf_slice_after(message, piece.size);
         for (int event;
              last >= 0 && (event = rf_parser_next(parser, &piece)) != RF_PARSED_NOTHING;) {

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -251,7 +252,7 @@ static void check_zones(uint64_t key, const int zones[IDS], int zone, int wanted
 
     const int found =
         regfast_local_owners_across_zones(reader, &key, sizeof(key), (size_t)wanted, across);
-    assert_int_equal(found, wanted < count ? wanted : count);
+    assert_int_equal(found, MIN(wanted, count));
     bool is_taken[IDS] = {};
     for (int at = 0; at < found;) {
         bool is_used[IDS] = {};

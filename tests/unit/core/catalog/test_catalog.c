@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -292,7 +293,7 @@ static void group_names_cannot_be_picked_for_one_bucket(void **)
         const struct rf_catalog_shard *shard = catalog->shards[s];
         for (size_t i = 0, row = 0; shard != nullptr && i <= shard->mask; i++) {
             row = shard->slots[i].group != nullptr ? row + 1 : 0;
-            longest = row > longest ? row : longest;
+            longest = MAX(row, longest);
         }
     }
     assert_uint_in_range(longest, 1, COUNT / 4);

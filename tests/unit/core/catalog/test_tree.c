@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -119,7 +120,7 @@ static void every_version_stays_as_it_was(void **)
             struct version *old = &held[rf_random_below(&random, HELD)];
             check_version(old);
             check_diff(old, &now);
-            check_selection(&now, i, step - rf_random_below(&random, step < 500 ? step : 500));
+            check_selection(&now, i, step - rf_random_below(&random, MIN(step, 500)));
             rf_tree_release(old->tree, &owner);
             *old = now;
             (void)rf_tree_retain(old->tree);

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -69,8 +70,8 @@ static void ring_owner_wraps_behind_the_last_point(void **)
             rf_placement_points((enum rf_placement)placement, members[i].id, 0, 50, points);
             for (size_t at = 0; at < 50; at++) {
                 first_id = points[at] < first ? members[i].id : first_id;
-                first = points[at] < first ? points[at] : first;
-                last = points[at] > last ? points[at] : last;
+                first = MIN(points[at], first);
+                last = MAX(points[at], last);
             }
         }
         uint64_t unit = placement == RF_PLACEMENT_V2 ? 1 : (uint64_t)1 << 32;

@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -339,7 +340,7 @@ static void tags_are_found_and_limited_to_what_meta_holds(void **)
         packer = rf_packer(output, sizeof(output));
         int rc = rf_tags_encode(&tag, 1, &packer);
         assert_int_equal(rc, size + 7 <= RF_META_SIZE_MAX ? (int)size + 7 : RF_ELIMIT);
-        assert_int_equal(packer.size, rc > 0 ? rc : 0);
+        assert_int_equal(packer.size, MAX(rc, 0));
     }
 }
 

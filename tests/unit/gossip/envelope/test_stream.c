@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -40,7 +41,7 @@ static int feed(const struct rf_envelope *envelope, enum rf_stream_role role, co
     open_parser(envelope, role);
     int rc = 0;
     for (size_t at = 0; rc == 0 && at < size; at += piece) {
-        rc = rf_stream_parser_feed(&parser, data + at, piece < size - at ? piece : size - at);
+        rc = rf_stream_parser_feed(&parser, data + at, MIN(piece, size - at));
     }
     return rc;
 }
@@ -279,7 +280,7 @@ static void streams_hold_no_more_than_they_may(void **)
         parser.memory_max = memory_max;
         int code = 0;
         for (int at = 0; at < size && code == 0; at += 4096) {
-            int step = size - at < 4096 ? size - at : 4096;
+            int step = MIN(size - at, 4096);
             code = rf_stream_parser_feed(&parser, sealed + at, (size_t)step);
             assert_true(parser.memory_peak <= memory_max);
         }

@@ -5,6 +5,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -16,7 +17,7 @@ static int feed_in_pieces(struct rf_stream_parser *parser, const struct vector *
     int rc = 0;
     for (size_t at = 0; rc == 0 && at < vector->size; at += 100) {
         size_t left = vector->size - at;
-        rc = rf_stream_parser_feed(parser, vector->data + at, left < 100 ? left : 100);
+        rc = rf_stream_parser_feed(parser, vector->data + at, MIN(left, 100));
     }
     return rc;
 }

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -151,7 +152,7 @@ static void answer(uint64_t now_ns, size_t seed, unsigned last, int code)
 static uint64_t next_tick_ns(void)
 {
     uint64_t deadline_ns = rf_joiner_deadline_ns(&joiner);
-    return deadline_ns > joiner.now_ns ? deadline_ns : joiner.now_ns;
+    return MAX(deadline_ns, joiner.now_ns);
 }
 
 /* Lets time pass until the seed is joined; returns the time. */

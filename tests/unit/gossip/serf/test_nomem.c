@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -63,7 +64,7 @@ static void take_outputs(struct rf_serf *serf)
 static void pass(struct rf_serf *serf, uint64_t until_ns)
 {
     for (uint64_t now_ns; (now_ns = rf_serf_deadline_ns(serf)) <= until_ns;) {
-        rf_serf_tick(serf, now_ns > serf->now_ns ? now_ns : serf->now_ns);
+        rf_serf_tick(serf, MAX(now_ns, serf->now_ns));
         take_outputs(serf);
     }
 }

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -113,7 +114,7 @@ static void wait_until(uint64_t until_ns)
 {
     while (rf_serf_deadline_ns(serf) <= until_ns) {
         uint64_t deadline_ns = rf_serf_deadline_ns(serf);
-        now_ns = deadline_ns > now_ns ? deadline_ns : now_ns;
+        now_ns = MAX(deadline_ns, now_ns);
         rf_serf_tick(serf, now_ns);
         drain();
     }
@@ -257,7 +258,7 @@ static void answer_probe(struct rf_slice payload)
             return;
         }
         uint64_t deadline_ns = rf_serf_deadline_ns(serf);
-        now_ns = deadline_ns > now_ns ? deadline_ns : now_ns;
+        now_ns = MAX(deadline_ns, now_ns);
         rf_serf_tick(serf, now_ns);
     }
     fail_msg("no probe");

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -67,7 +68,7 @@ static size_t wait_until(uint64_t until_ns, enum rf_output_type type)
     size_t count = 0;
     while (rf_serf_deadline_ns(serf) <= until_ns) {
         uint64_t deadline_ns = rf_serf_deadline_ns(serf);
-        now_ns = deadline_ns > now_ns ? deadline_ns : now_ns;
+        now_ns = MAX(deadline_ns, now_ns);
         rf_serf_tick(serf, now_ns);
         count += drain(type);
     }

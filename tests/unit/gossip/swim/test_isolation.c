@@ -6,6 +6,7 @@
 #include "tests/support/swim_trace.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 constexpr int SUSPICION_MS = 4000;
 constexpr int ROUND_MS = 1500;
@@ -43,7 +44,7 @@ static void run_until(uint64_t at_ns)
         if (deadline_ns >= at_ns) {
             break;
         }
-        tick_all_at(deadline_ns > now_ns ? deadline_ns : now_ns);
+        tick_all_at(MAX(deadline_ns, now_ns));
     }
     tick_all_at(at_ns);
 }

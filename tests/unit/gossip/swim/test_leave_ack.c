@@ -2,6 +2,8 @@
  *
  * test_leave_ack.c - a leaving node detects whether its leave was acknowledged.
  */
+#include <sys/param.h>
+
 #include "tests/support/swim_trace.h"
 
 /* So many members "a", "b", ... live, as far as this node knows. */
@@ -38,7 +40,7 @@ static bool leave(uint32_t answers, uint64_t *ret_duration_ns)
         uint32_t calls = swim->leave_ack.pings;
         uint64_t deadline_ns = rf_swim_deadline_ns(swim);
         assert_true(deadline_ns <= start_ns + 5000 * MS);
-        tick_at(deadline_ns > now_ns ? deadline_ns : now_ns);
+        tick_at(MAX(deadline_ns, now_ns));
         for (uint32_t i = 0; i < answers && calls + i < swim->leave_ack.pings; i++) {
             ack();
         }

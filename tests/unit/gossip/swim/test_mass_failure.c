@@ -3,6 +3,8 @@
  * test_mass_failure.c - many nodes have died at once: while probes fail, more begin; those that are
  * alive are asked and told first.
  */
+#include <sys/param.h>
+
 #include "tests/support/gossip_check.h"
 #include "tests/support/swim_trace.h"
 
@@ -32,7 +34,7 @@ static void run_ms(uint64_t ms)
     uint64_t end_ns = now_ns + ms * MS;
     while (rf_swim_deadline_ns(swim) <= end_ns) {
         uint64_t deadline_ns = rf_swim_deadline_ns(swim);
-        tick_at(deadline_ns > now_ns ? deadline_ns : now_ns);
+        tick_at(MAX(deadline_ns, now_ns));
     }
     tick_at(end_ns);
 }

@@ -2,6 +2,8 @@
  *
  * Our own lateness, and catching up: gossip/swim/time.c, send/catch_up.c.
  */
+#include <sys/param.h>
+
 #include "tests/support/swim_trace.h"
 
 /* Nothing happens by itself until `at_ns`: a driver that works, without its ticks of no interest.
@@ -117,7 +119,7 @@ static size_t note_push_pulls(uint64_t start_ns, uint64_t until_ns, uint64_t ret
     swim->push_pull_at_ns = swim->probe_at_ns = until_ns + 1;
     while (rf_swim_deadline_ns(swim) <= until_ns) {
         uint64_t deadline_ns = rf_swim_deadline_ns(swim);
-        tick_at(deadline_ns > now_ns ? deadline_ns : now_ns);
+        tick_at(MAX(deadline_ns, now_ns));
         if (strstr(outputs(), "pushPull") != nullptr && count < 8) {
             ret_ms[count++] = (now_ns - start_ns) / MS;
         }

@@ -3,6 +3,8 @@
  * test_refused.c - a node whose host refuses connections, twice and a second apart, is dead unless
  * anybody reaches it.
  */
+#include <sys/param.h>
+
 #include "tests/support/swim_trace.h"
 
 /* Runs as a driver does, each tick in time, for so long. Returns what was done. */
@@ -11,7 +13,7 @@ static const char *run_ms(uint64_t ms)
     uint64_t end_ns = now_ns + ms * MS;
     while (rf_swim_deadline_ns(swim) <= end_ns) {
         uint64_t deadline_ns = rf_swim_deadline_ns(swim);
-        tick_at(deadline_ns > now_ns ? deadline_ns : now_ns);
+        tick_at(MAX(deadline_ns, now_ns));
     }
     tick_at(end_ns);
     return outputs();

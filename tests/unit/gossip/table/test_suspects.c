@@ -7,6 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -25,7 +26,7 @@ static void check_first(const struct rf_suspects *suspects, struct rf_node *cons
     for (size_t i = 0; i < NODES; i++) {
         if (nodes[i]->suspicion != nullptr) {
             uint64_t deadline_ns = nodes[i]->suspicion->deadline_ns;
-            first_ns = deadline_ns < first_ns ? deadline_ns : first_ns;
+            first_ns = MIN(deadline_ns, first_ns);
             count++;
         }
     }

@@ -7,6 +7,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -457,7 +458,7 @@ static void shares_are_what_keys_find(void **)
     for (size_t i = 0; i < 4; i++) {
         assert_float_equal(rf_group_share(web, rf_group_member_at(web, i)), found[i], 0.002);
     }
-    assert_float_equal(rf_group_share_max(web), (found[2] > found[3] ? found[2] : found[3]), 0.002);
+    assert_float_equal(rf_group_share_max(web), MAX(found[2], found[3]), 0.002);
 }
 
 static void lookups_go_on_while_buffers_are_too_short_for_lists(void **)

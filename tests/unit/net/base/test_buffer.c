@@ -4,6 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -75,7 +76,7 @@ static void buffer_keeps_what_is_appended_in_order(void **)
     size_t taken = 0;
     while (taken < SIZE) {
         size_t piece = rf_random_below(&random, 3000);
-        piece = piece > SIZE - appended ? SIZE - appended : piece;
+        piece = MIN(SIZE - appended, piece);
         if (piece > 0) {
             assert_true(rf_buffer_append(&pool, &buffer, data + appended, piece));
         }

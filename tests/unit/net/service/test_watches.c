@@ -8,6 +8,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -80,7 +81,7 @@ static unsigned longest_bucket(const struct rf_hash_table *buckets)
              link = link->next) {
             count++;
         }
-        longest = count > longest ? count : longest;
+        longest = MAX(count, longest);
     }
     return longest;
 }
@@ -262,7 +263,7 @@ static void expensive_group_is_paced_and_does_not_delay_a_cheap_one(void **)
         while (is_busy && now_ns < next_ns) {
             is_busy = run_round();
         }
-        now_ns = now_ns > next_ns ? now_ns : next_ns;
+        now_ns = MAX(now_ns, next_ns);
     }
     /* A pass costs 100 ms, so one begins every 500 ms. */
     assert_uint_in_range(told[3], 6, 7);

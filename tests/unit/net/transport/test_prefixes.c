@@ -4,6 +4,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -44,7 +45,7 @@ static void the_largest_prefix_is_known_whatever_opens_and_closes(void **)
         }
         uint32_t most = 0;
         for (size_t i = 0; i < PREFIXES_COUNT; i++) {
-            most = counts[i] > most ? counts[i] : most;
+            most = MAX(counts[i], most);
         }
         assert_int_equal(rf_prefixes_load(&prefixes, &address, RF_CLIENT_TRUSTED).count,
                          counts[at % PREFIXES_COUNT]);

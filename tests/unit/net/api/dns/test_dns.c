@@ -9,6 +9,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
@@ -364,7 +365,7 @@ static void the_search_for_a_label_finds_what_a_full_scan_finds(void **)
         random_name(&random, "az0_-b", name);
         const size_t count =
             rf_catalog_group(catalog, name, strlen(name)) != nullptr ? 1 : count_with_label(name);
-        assert_int_equal(rf_dns_find_group(catalog, nullptr, name, &group), count < 2 ? count : 2);
+        assert_int_equal(rf_dns_find_group(catalog, nullptr, name, &group), MIN(count, 2));
     }
 }
 
