@@ -75,7 +75,7 @@ else()
     elseif(CMAKE_SYSTEM_PROCESSOR STREQUAL aarch64)
         add_compile_options(-mbranch-protection=standard)
     endif()
-    add_compile_options($<$<CONFIG:Release>:-U_FORTIFY_SOURCE> $<$<CONFIG:Release>:-D_FORTIFY_SOURCE=2>)
+    add_compile_options($<$<CONFIG:Release>:-U_FORTIFY_SOURCE> $<$<CONFIG:Release>:-D_FORTIFY_SOURCE=3>)
 endif()
 add_link_options(-Wl,-z,relro,-z,now,-z,noexecstack)
 # Assertions are never compiled out (core/base/assert.h); NDEBUG would only silence libraries' own.
