@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 constexpr int TIMEOUT_MS = 200;
-constexpr int POISON = 0xdb;
 
 [[noreturn]] void rf_assert_failed(const char *condition, const char *file, int line)
 {
@@ -23,6 +22,7 @@ constexpr int POISON = 0xdb;
 void rf_poison(void *memory, size_t size)
 {
 #ifdef RF_DEBUG
+    constexpr int POISON = 0xdb;
     memset(memory, POISON, size);
     /* Keeps the compiler from removing the stores as dead before free(). */
     __asm__ volatile("" : : "r"(memory) : "memory");

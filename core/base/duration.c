@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -33,9 +34,7 @@ static const struct unit *find_unit(const char *text)
 static uint64_t multiply_add(uint64_t a, uint64_t b, uint64_t c)
 {
     uint64_t result;
-    return __builtin_mul_overflow(a, b, &result) || __builtin_add_overflow(result, c, &result)
-               ? UINT64_MAX
-               : result;
+    return ckd_mul(&result, a, b) || ckd_add(&result, result, c) ? UINT64_MAX : result;
 }
 
 /* Adds one number with its unit to *sum_ns. Returns the rest of the text, or NULL if it is invalid.

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/base/scan.h"
 
+#include <stdckdint.h>
+
 #include "core/encoding/bytes.h"
 
 struct rf_slice rf_scan_until(struct rf_slice *text, char separator)
@@ -71,8 +73,7 @@ bool rf_scan_number(struct rf_slice *text, unsigned base, uint64_t *ret_number)
     uint64_t number = 0;
     size_t count = 0;
     for (; count < text->size && digit_of(digits[count]) < base; count++) {
-        if (__builtin_mul_overflow(number, base, &number) ||
-            __builtin_add_overflow(number, digit_of(digits[count]), &number)) {
+        if (ckd_mul(&number, number, base) || ckd_add(&number, number, digit_of(digits[count]))) {
             return false;
         }
     }

@@ -11,11 +11,6 @@
 /* Our windows never block a client: each frame is consumed at once, and bodies have limits. */
 constexpr int WINDOW_SIZE = 1 << 30;
 constexpr int DEFLATE_TABLE_SIZE = 512; /* enough for the headers that replies repeat */
-/* libnghttp2 counts frames that it ignores, in some versions also DATA in flight to a stream
- * that we have reset. Allow one maximum-size message per stream. */
-constexpr int GLITCHES_BURST =
-    RF_HTTP2_STREAMS_MAX * (RF_GRPC_MESSAGE_SIZE_MAX / RF_HTTP2_PAYLOAD_SIZE_MAX);
-constexpr int GLITCHES_PER_S = 10000;
 constexpr int WORK_PER_RESET = RF_HTTP2_TURN_SIZE / 16; /* resets shorten the turn */
 
 static_assert(sizeof(struct rf_http2_stream) <= RF_RPC_WATCH_SIZE / 2,
@@ -193,6 +188,11 @@ static bool start(struct rf_http2_session *session, nghttp2_session_callbacks *c
      * closes it instead. */
     nghttp2_option_set_stream_reset_rate_limit(option, UINT32_MAX, UINT32_MAX);
 #ifdef RF_HAVE_NGHTTP2_GLITCH_LIMIT
+    /* libnghttp2 counts frames that it ignores, in some versions also DATA in flight to a stream
+     * that we have reset. Allow one maximum-size message per stream. */
+    constexpr int GLITCHES_BURST =
+        RF_HTTP2_STREAMS_MAX * (RF_GRPC_MESSAGE_SIZE_MAX / RF_HTTP2_PAYLOAD_SIZE_MAX);
+    constexpr int GLITCHES_PER_S = 10000;
     nghttp2_option_set_glitch_rate_limit(option, GLITCHES_BURST, GLITCHES_PER_S);
 #endif
     nghttp2_session *nghttp2;

@@ -604,8 +604,7 @@ int rf_etcd_member_new(struct rf_slice addr, json_t *metadata, union rf_etcd_val
     if (addr.size > 0 && addr.size < sizeof(text)) {
         memcpy(text, addr.data, addr.size);
     }
-    union rf_etcd_value value;
-    memset(&value, 0, sizeof(value)); /* an initializer would clear only the first member */
+    union rf_etcd_value value = {};
     char meta[RF_META_TEXT_SIZE];
     if (!is_name(text, addr.size) ||
         parse_member(text, metadata, RF_ETCD_MEMBER, &value, meta, nullptr) < 0) {
@@ -662,8 +661,7 @@ int rf_etcd_value_parse(enum rf_etcd_kind kind, struct rf_slice text,
                             RF_ETCD_VALUE_SIZE_MAX);
     }
     json_t *root = nullptr;
-    union rf_etcd_value value;
-    memset(&value, 0, sizeof(value)); /* an initializer would clear only the first member */
+    union rf_etcd_value value = {};
     char meta[RF_META_TEXT_SIZE];
     union items items = {};
     int code = rf_etcd_json_load(text, &root, err);

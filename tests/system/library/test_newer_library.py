@@ -42,6 +42,7 @@ def build_newer_library(build, directory):
     library = directory / (build.dir / "client/libregfast.so").resolve().name
     run(
         build.cache["CMAKE_C_COMPILER"],
+        "-std=c23",
         "-shared",
         "-fPIC",
         "-fvisibility=hidden",

@@ -68,9 +68,9 @@ static const char *read_lines(struct rf_slice bytes)
 
 static void line_ends_and_byte_order_marks_are_no_part_of_a_line(void **)
 {
-    const char *const forms[] = {"a\n\n b \n",        "a\n\n b ",           "a\r\n\r\n b \r\n",
-                                 "a\r\n\r\n b \r",    "a\r\r\n\n b \r\r\n", BOM "a\n\n b \n",
-                                 "a\n\n" BOM " b \n", "a\n\n b \n" BOM};
+    const char *const forms[] = {"a\n\n b \n",          "a\n\n b ",           "a\r\n\r\n b \r\n",
+                                 "a\r\n\r\n b \r",      "a\r\r\n\n b \r\r\n", (BOM "a\n\n b \n"),
+                                 ("a\n\n" BOM " b \n"), ("a\n\n b \n" BOM)};
     for (size_t i = 0; i < RF_COUNTOF(forms); i++) {
         assert_string_equal(read_lines(rf_slice_text(forms[i])), "[a][][ b ]");
     }
