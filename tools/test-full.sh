@@ -61,6 +61,12 @@ runc              file /usr/sbin/runc
 systemd-container command systemd-nspawn
 '
 part_needs[systems]=${part_needs[packages]}
+# The test of an upgrade in Kubernetes runs the recipe of 0.7.0, which uses Debian's own toolchain.
+part_needs[packages]+='
+cmake             command cmake
+gcc               command gcc
+python3           command python3
+'
 part_needs[builds]=$ci_needs
 part_needs[analysis]=$ci_needs
 
