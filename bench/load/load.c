@@ -13,6 +13,7 @@
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/scope.h"
 
 constexpr int START_IN_NS = 1000 * 1000;  /* time for all threads to wake up */
 constexpr int TICK_NS = 20 * 1000 * 1000; /* how soon a new version of the group is noticed */
@@ -87,7 +88,7 @@ static bool has_failed(const struct run *run)
 static bool open_barrier(struct run *run)
 {
     struct rf_bench_shared *shared = &run->shared;
-    pthread_mutex_lock(&shared->mutex);
+    RF_LOCK(&shared->mutex);
     while (shared->ready_count < run->started) {
         pthread_cond_wait(&shared->changed, &shared->mutex);
     }
@@ -97,7 +98,6 @@ static bool open_barrier(struct run *run)
     shared->stop_ns = shared->measure_ns + run->config->duration_ns;
     shared->barrier = is_open ? RF_BENCH_BARRIER_OPEN : RF_BENCH_BARRIER_ABANDON;
     pthread_cond_broadcast(&shared->changed);
-    pthread_mutex_unlock(&shared->mutex);
     return is_open;
 }
 

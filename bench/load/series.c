@@ -4,6 +4,7 @@
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/scope.h"
 
 /* The last one may be partial. */
 static uint32_t seconds_count(uint64_t duration_ns)
@@ -33,7 +34,7 @@ void rf_bench_series_add(struct rf_bench_series *series, uint32_t second, uint64
                          const struct rf_histogram *latencies)
 {
     RF_ASSERT(second < series->count);
-    pthread_mutex_lock(&series->mutex);
+    RF_LOCK(&series->mutex);
     if (series->latencies[second] == nullptr) {
         series->latencies[second] =
             RF_MUST(aligned_alloc(alignof(struct rf_histogram), sizeof(*latencies)));
@@ -41,7 +42,6 @@ void rf_bench_series_add(struct rf_bench_series *series, uint32_t second, uint64
     }
     rf_histogram_merge(series->latencies[second], latencies);
     series->seconds[second].answered += answered;
-    pthread_mutex_unlock(&series->mutex);
 }
 
 void rf_bench_series_close(struct rf_bench_series *series, uint32_t end, uint64_t duration_ns)

@@ -11,6 +11,7 @@
 #include "bench/load/schedule.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/scope.h"
 #include "core/wire/wire.h"
 
 constexpr int WAIT_MAX_NS = 100 * 1000 * 1000; /* to poll the clock and the oracle regularly */
@@ -645,15 +646,13 @@ static void tear_down(struct loop *loop)
 /* Returns false if the run was abandoned. */
 static bool pass_barrier(struct rf_bench_shared *shared)
 {
-    pthread_mutex_lock(&shared->mutex);
+    RF_LOCK(&shared->mutex);
     shared->ready_count++;
     pthread_cond_broadcast(&shared->changed);
     while (shared->barrier == RF_BENCH_BARRIER_CLOSED) {
         pthread_cond_wait(&shared->changed, &shared->mutex);
     }
-    bool is_open = shared->barrier == RF_BENCH_BARRIER_OPEN;
-    pthread_mutex_unlock(&shared->mutex);
-    return is_open;
+    return shared->barrier == RF_BENCH_BARRIER_OPEN;
 }
 
 int rf_bench_pin(uint32_t cpu, struct rf_error *err)

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
+#include "core/base/scope.h"
 
 int rf_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *context)
 {
@@ -109,9 +110,8 @@ void rf_fork_init(void)
 void rf_fork_block(void)
 {
     rf_fork_init();
-    pthread_mutex_lock(&fork_mutex);
+    RF_LOCK(&fork_mutex);
     (void)atomic_fetch_add(&fork_blockers, 1);
-    pthread_mutex_unlock(&fork_mutex);
 }
 
 void rf_fork_unblock(void)

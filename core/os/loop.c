@@ -9,6 +9,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/heap.h"
+#include "core/base/scope.h"
 
 static pthread_mutex_t running_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct rf_list running;
@@ -33,9 +34,8 @@ int rf_loop_start(struct rf_loop *loop, const char *name, void *(*run)(void *con
     snprintf(title, sizeof(title), "rf-%s", name);
     (void)pthread_setname_np(loop->thread, title); /* only for ps and top */
     loop->name = name;
-    pthread_mutex_lock(&running_lock);
+    RF_LOCK(&running_lock);
     rf_list_append(&running, &loop->link);
-    pthread_mutex_unlock(&running_lock);
     return 0;
 }
 
@@ -87,13 +87,12 @@ void rf_loop_close(struct rf_loop *loop)
 struct rf_loop_progress rf_loop_slowest(void)
 {
     struct rf_loop_progress slowest = {.progress_ns = UINT64_MAX};
-    pthread_mutex_lock(&running_lock);
+    RF_LOCK(&running_lock);
     RF_LIST_EACH(loop, &running, struct rf_loop, link) {
         const uint64_t progress_ns = atomic_load(&loop->progress_ns);
         if (!loop->may_block && progress_ns < slowest.progress_ns) {
             slowest = (struct rf_loop_progress){loop->name, progress_ns};
         }
     }
-    pthread_mutex_unlock(&running_lock);
     return slowest;
 }

@@ -3,6 +3,8 @@
 
 #include <pthread.h>
 
+#include "core/base/scope.h"
+
 static pthread_mutex_t mutex =
     PTHREAD_MUTEX_INITIALIZER;      /* held across fork, to keep the list consistent */
 static struct rf_fork_guard *first; /* guards of this process */
@@ -41,24 +43,22 @@ int rf_fork_guard_add(struct rf_fork_guard *guard, struct rf_error *err)
         return rf_error_set(err, handlers_code, "no handler for fork: %s",
                             rf_strerror(handlers_code));
     }
-    pthread_mutex_lock(&mutex);
+    RF_LOCK(&mutex);
     guard->next = first;
     first = guard;
-    pthread_mutex_unlock(&mutex);
     return 0;
 }
 
 void rf_fork_guard_replace(struct rf_fork_guard *guard, const struct rf_gossip_sockets *sockets)
 {
-    pthread_mutex_lock(&mutex);
+    RF_LOCK(&mutex);
     rf_gossip_sockets_close(guard->sockets);
     *guard->sockets = *sockets;
-    pthread_mutex_unlock(&mutex);
 }
 
 void rf_fork_guard_remove(const struct rf_fork_guard *guard)
 {
-    pthread_mutex_lock(&mutex);
+    RF_LOCK(&mutex);
     struct rf_fork_guard **link = &first;
     while (*link != nullptr && *link != guard) {
         link = &(*link)->next;
@@ -66,5 +66,4 @@ void rf_fork_guard_remove(const struct rf_fork_guard *guard)
     if (*link != nullptr) {
         *link = guard->next;
     }
-    pthread_mutex_unlock(&mutex);
 }

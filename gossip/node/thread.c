@@ -14,6 +14,7 @@
 #include "core/base/clock.h"
 #include "core/base/entries.h"
 #include "core/base/heap.h"
+#include "core/base/scope.h"
 #include "core/base/text.h"
 #include "gossip/codec/tags.h"
 #include "gossip/node/member_list.h"
@@ -250,9 +251,8 @@ static void poll_server(struct rf_gossip *gossip)
 static void poll_isolation(struct rf_gossip *gossip)
 {
     if (gossip->has_consumer) {
-        pthread_mutex_lock(&gossip->shared_mutex);
+        RF_LOCK(&gossip->shared_mutex);
         gossip->silent_seeds_count = rf_joiner_silent_seeds(&gossip->joiner, gossip->silent_seeds);
-        pthread_mutex_unlock(&gossip->shared_mutex);
     }
     const uint64_t isolated_ns = rf_serf_isolated_ns(gossip->serf);
     const bool has_exchanged = rf_serf_has_exchanged(gossip->serf);
@@ -745,10 +745,9 @@ void rf_gossip_reconnect(struct rf_gossip *gossip, const struct rf_address *addr
 size_t rf_gossip_silent_seeds(struct rf_gossip *gossip,
                               struct rf_address ret_addresses[RF_GOSSIP_SILENT_SEEDS_MAX])
 {
-    pthread_mutex_lock(&gossip->shared_mutex);
+    RF_LOCK(&gossip->shared_mutex);
     const size_t count = gossip->silent_seeds_count;
     memcpy(ret_addresses, gossip->silent_seeds, count * sizeof(ret_addresses[0]));
-    pthread_mutex_unlock(&gossip->shared_mutex);
     return count;
 }
 

@@ -7,6 +7,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/scope.h"
 
 struct rf_curl rf_curl;
 
@@ -51,10 +52,8 @@ static int load(struct rf_error *err)
 int rf_curl_load(struct rf_error *err)
 {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-    pthread_mutex_lock(&lock);
-    const int code = rf_curl.global_init != nullptr ? 0 : load(err);
-    pthread_mutex_unlock(&lock);
-    return code;
+    RF_LOCK(&lock);
+    return rf_curl.global_init != nullptr ? 0 : load(err);
 }
 
 #define SET(option, value) RF_TRANSFER_SET(transfer, option, value)

@@ -18,6 +18,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/heap.h"
+#include "core/base/scope.h"
 #include "core/base/text.h"
 #include "core/catalog/member_table.h"
 #include "core/os/loop.h"
@@ -337,11 +338,10 @@ static void log_failure(struct rf_reconciler_thread *thread, const char *what,
  * rings. The worker of a write is woken separately, by rf_pending_write_complete. */
 static void notify_readers(struct rf_reconciler_thread *thread)
 {
-    pthread_mutex_lock(&thread->notify_lock); /* cannot fail: the mutex is not held yet */
+    RF_LOCK(&thread->notify_lock); /* cannot fail: the mutex is not held yet */
     if (thread->notify != nullptr) {
         thread->notify(thread->notify_context);
     }
-    pthread_mutex_unlock(&thread->notify_lock);
 }
 
 static void log_ring_rebuilds(struct rf_reconciler_thread *thread,
@@ -744,10 +744,9 @@ void rf_reconciler_thread_set_stalled(struct rf_reconciler_thread *thread, bool 
 void rf_reconciler_thread_set_notify(struct rf_reconciler_thread *thread,
                                      void (*notify)(void *context), void *context)
 {
-    pthread_mutex_lock(&thread->notify_lock);
+    RF_LOCK(&thread->notify_lock);
     thread->notify = notify;
     thread->notify_context = context;
-    pthread_mutex_unlock(&thread->notify_lock);
 }
 
 int rf_reconciler_thread_start(struct rf_reconciler_thread *thread,

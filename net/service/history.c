@@ -13,6 +13,7 @@
 #include "core/base/countof.h"
 #include "core/base/list.h"
 #include "core/base/map.h"
+#include "core/base/scope.h"
 #include "core/base/text.h"
 #include "core/catalog/digest.h"
 #include "core/security/tokens.h"
@@ -219,10 +220,9 @@ static void trim(struct rf_history *history, const struct rf_catalog *catalog)
     for (struct entry *entry; history->size > TRIMMED_SIZE && (entry = next) != nullptr;) {
         next = RF_LIST_NEXT(entry, struct entry, in_history);
         if (!entry->group->is_running || entry->group->size * running_count > SHARES_SIZE) {
-            pthread_mutex_lock(&history->lock);
+            RF_LOCK(&history->lock);
             raise_since(&history->span, entry->at_ms);
             drop(history, entry);
-            pthread_mutex_unlock(&history->lock);
         }
     }
 }
@@ -231,7 +231,7 @@ static void trim(struct rf_history *history, const struct rf_catalog *catalog)
 static bool append(struct rf_history *history, const struct rf_change *change)
 {
     struct entry *entry = entry_new(*change);
-    pthread_mutex_lock(&history->lock);
+    RF_LOCK(&history->lock);
     struct group *group =
         entry != nullptr
             ? rf_map_get(&history->groups, offsetof(struct group, name), change->group, nullptr)
@@ -250,7 +250,6 @@ static bool append(struct rf_history *history, const struct rf_change *change)
             drop(history, RF_CONTAINER(group->entries.first, struct entry, in_group));
         }
     }
-    pthread_mutex_unlock(&history->lock);
     return group != nullptr;
 }
 
@@ -265,11 +264,10 @@ bool rf_history_restore(struct rf_history *history, const struct rf_change *chan
 
 void rf_history_restore_span(struct rf_history *history, const struct rf_history_span *span)
 {
-    pthread_mutex_lock(&history->lock);
+    RF_LOCK(&history->lock);
     const uint64_t since_ms = history->span.since_ms;
     history->span = *span;
     raise_since(&history->span, since_ms);
-    pthread_mutex_unlock(&history->lock);
 }
 
 struct rf_history *rf_history_new(void)

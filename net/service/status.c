@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/base/alloc.h"
+#include "core/base/scope.h"
 
 struct rf_status_snapshot {
     struct rf_history *history;
@@ -48,9 +49,8 @@ struct rf_hot_keys *rf_status_snapshot_hot_keys(struct rf_status_snapshot *statu
 
 static void copy(struct rf_status_snapshot *status, void *to, const void *from, size_t size)
 {
-    pthread_mutex_lock(&status->lock);
+    RF_LOCK(&status->lock);
     memcpy(to, from, size);
-    pthread_mutex_unlock(&status->lock);
 }
 
 void rf_status_snapshot_set_digests(struct rf_status_snapshot *status,

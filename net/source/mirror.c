@@ -23,6 +23,7 @@
 #include "core/base/grow.h"
 #include "core/base/list.h"
 #include "core/base/map.h"
+#include "core/base/scope.h"
 #include "core/base/text.h"
 #include "net/source/group_file.h"
 #include "net/store/log_file.h"
@@ -244,19 +245,17 @@ uint64_t rf_mirror_put(struct rf_mirror *mirror, const struct rf_source_group *g
 
 void rf_mirror_begin_list(struct rf_mirror *mirror)
 {
-    pthread_mutex_lock(&mirror->lock);
+    RF_LOCK(&mirror->lock);
     mirror->list_number++;
-    pthread_mutex_unlock(&mirror->lock);
 }
 
 void rf_mirror_keep(struct rf_mirror *mirror, const char *group)
 {
-    pthread_mutex_lock(&mirror->lock);
+    RF_LOCK(&mirror->lock);
     struct entry *entry = rf_map_find(&mirror->entries, group, nullptr);
     if (entry != nullptr) {
         entry->list_number = mirror->list_number;
     }
-    pthread_mutex_unlock(&mirror->lock);
 }
 
 /* Needs the lock. `namespace` NULL stands for all groups. */
@@ -319,9 +318,8 @@ void rf_mirror_set_partial(struct rf_mirror *mirror, bool is_partial)
 
 void rf_mirror_set_full(struct rf_mirror *mirror, bool is_full)
 {
-    pthread_mutex_lock(&mirror->lock);
+    RF_LOCK(&mirror->lock);
     mirror->status.is_full = is_full;
-    pthread_mutex_unlock(&mirror->lock);
 }
 
 void rf_mirror_fail(struct rf_mirror *mirror, const char *text)
@@ -382,44 +380,37 @@ void rf_mirror_skip(struct rf_mirror *mirror, const char *list, const char *obje
 
 void rf_mirror_sweep_skipped(struct rf_mirror *mirror, const char *list, uint64_t since_ns)
 {
-    pthread_mutex_lock(&mirror->lock);
+    RF_LOCK(&mirror->lock);
     RF_MAP_EACH(item, &mirror->skipped, struct skipped) {
         if (item->reported_ns < since_ns && strcmp(item->key.group, list) == 0) {
             rf_map_delete(&mirror->skipped, item);
         }
     }
-    pthread_mutex_unlock(&mirror->lock);
 }
 
 const struct rf_group_state *rf_mirror_find(struct rf_mirror *mirror, const char *group)
 {
-    pthread_mutex_lock(&mirror->lock);
+    RF_LOCK(&mirror->lock);
     const struct entry *entry = rf_map_find(&mirror->entries, group, nullptr);
-    const struct rf_group_state *found =
-        entry != nullptr && entry->group.is_claimed ? &entry->group : nullptr;
-    pthread_mutex_unlock(&mirror->lock);
-    return found;
+    return entry != nullptr && entry->group.is_claimed ? &entry->group : nullptr;
 }
 
 void rf_mirror_visit(struct rf_mirror *mirror, void (*visit)(void *context, const char *group),
                      void *context)
 {
-    pthread_mutex_lock(&mirror->lock);
+    RF_LOCK(&mirror->lock);
     RF_MAP_EACH(entry, &mirror->entries, struct entry) {
         if (entry->group.is_claimed) {
             visit(context, entry->key.name);
         }
     }
-    pthread_mutex_unlock(&mirror->lock);
 }
 
 uint64_t rf_mirror_token(struct rf_mirror *mirror, const char *group)
 {
-    pthread_mutex_lock(&mirror->lock);
+    RF_LOCK(&mirror->lock);
     const struct entry *entry = rf_map_find(&mirror->entries, group, nullptr);
-    const uint64_t token = entry != nullptr ? entry->highest_token : mirror->removed_token;
-    pthread_mutex_unlock(&mirror->lock);
-    return token;
+    return entry != nullptr ? entry->highest_token : mirror->removed_token;
 }
 
 /* Whether a put up to `sequence` is in the queue. */
@@ -430,12 +421,9 @@ static bool is_waiting(const struct entry *entry, enum queue queue, uint64_t seq
 
 bool rf_mirror_shows(struct rf_mirror *mirror, const char *group, uint64_t sequence)
 {
-    pthread_mutex_lock(&mirror->lock);
+    RF_LOCK(&mirror->lock);
     const struct entry *entry = rf_map_find(&mirror->entries, group, nullptr);
-    const bool is_shown =
-        !is_waiting(entry, UNREPORTED, sequence) && !is_waiting(entry, UNPUBLISHED, sequence);
-    pthread_mutex_unlock(&mirror->lock);
-    return is_shown;
+    return !is_waiting(entry, UNREPORTED, sequence) && !is_waiting(entry, UNPUBLISHED, sequence);
 }
 
 int rf_mirror_published_fd(const struct rf_mirror *mirror)

@@ -17,6 +17,7 @@
 #include "core/base/clock.h"
 #include "core/base/countof.h"
 #include "core/base/sanitizer.h"
+#include "core/base/scope.h"
 #include "core/base/text.h"
 #include "core/base/thread.h"
 
@@ -116,7 +117,7 @@ static bool report_dropped(struct rf_async_log *log, uint64_t count)
 /* Waits for lines, then swaps the buffers. */
 static struct buffer *take(struct rf_async_log *log, uint64_t *dropped_count, uint64_t *ret_count)
 {
-    pthread_mutex_lock(&log->mutex);
+    RF_LOCK(&log->mutex);
     while (log->filling->used == 0) {
         pthread_cond_wait(&log->filled, &log->mutex);
     }
@@ -126,7 +127,6 @@ static struct buffer *take(struct rf_async_log *log, uint64_t *dropped_count, ui
     *dropped_count += log->dropped_count;
     log->dropped_count = 0;
     *ret_count = atomic_load(&log->put_count);
-    pthread_mutex_unlock(&log->mutex);
     return taken;
 }
 
@@ -179,7 +179,7 @@ int rf_async_log_start(int fd, struct rf_async_log **ret_log, struct rf_error *e
 
 static void put(struct rf_async_log *log, const char *text, size_t size)
 {
-    pthread_mutex_lock(&log->mutex);
+    RF_LOCK(&log->mutex);
     struct buffer *buffer = log->filling;
     atomic_fetch_add(&log->put_count, 1);
     /* Once a line is dropped, drop the following ones too, to keep the order. */
@@ -191,7 +191,6 @@ static void put(struct rf_async_log *log, const char *text, size_t size)
         buffer->used += size + 1;
         pthread_cond_signal(&log->filled);
     }
-    pthread_mutex_unlock(&log->mutex);
 }
 
 void rf_async_log_put(struct rf_async_log *log, const char *text)

@@ -8,6 +8,7 @@
 #include "core/base/assert.h"
 #include "core/base/cancellation.h"
 #include "core/base/clock.h"
+#include "core/base/scope.h"
 #include "core/base/thread.h"
 
 /*
@@ -108,9 +109,8 @@ int rf_lock_ref(struct rf_lock *lock, struct rf_error *err)
 
 void rf_lock_unref(struct rf_lock *lock)
 {
-    pthread_mutex_lock(&lock->mutex);
+    RF_LOCK(&lock->mutex);
     end_use(lock);
-    pthread_mutex_unlock(&lock->mutex);
 }
 
 int rf_lock_acquire(struct rf_lock *lock, uint64_t deadline_ns, struct rf_error *err)
@@ -127,22 +127,20 @@ int rf_lock_acquire(struct rf_lock *lock, uint64_t deadline_ns, struct rf_error 
 
 bool rf_lock_try_acquire(struct rf_lock *lock)
 {
-    pthread_mutex_lock(&lock->mutex);
+    RF_LOCK(&lock->mutex);
     const bool is_free = !lock->is_held && !lock->is_closed;
     if (is_free) {
         lock->is_held = true;
         lock->users_count++;
     }
-    pthread_mutex_unlock(&lock->mutex);
     return is_free;
 }
 
 void rf_lock_release(struct rf_lock *lock)
 {
-    pthread_mutex_lock(&lock->mutex);
+    RF_LOCK(&lock->mutex);
     release(lock);
     end_use(lock);
-    pthread_mutex_unlock(&lock->mutex);
 }
 
 int rf_lock_wait_change(struct rf_lock *lock, uint64_t deadline_ns, struct rf_error *err)
@@ -166,22 +164,20 @@ void rf_lock_notify_change(struct rf_lock *lock)
 
 void rf_lock_close(struct rf_lock *lock)
 {
-    pthread_mutex_lock(&lock->mutex);
+    RF_LOCK(&lock->mutex);
     hold(lock);
     lock->is_closed = true;
-    pthread_mutex_unlock(&lock->mutex);
 }
 
 void rf_lock_drain(struct rf_lock *lock)
 {
-    pthread_mutex_lock(&lock->mutex);
+    RF_LOCK(&lock->mutex);
     RF_ASSERT(lock->is_closed);
     release(lock);
     pthread_cond_broadcast(&lock->is_changed);
     while (lock->users_count > 0) {
         wait_until(lock, &lock->is_free, UINT64_MAX);
     }
-    pthread_mutex_unlock(&lock->mutex);
 }
 
 int rf_lock_new(struct rf_lock **ret_lock, struct rf_error *err)

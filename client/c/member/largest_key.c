@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "core/base/random.h"
+#include "core/base/scope.h"
 
 constexpr int SAMPLES_PER_ROUND = 128;
 constexpr int WINDOW_ROUNDS = 30;
@@ -77,23 +78,20 @@ static void end_window(struct rf_largest_key *largest)
 uint32_t rf_largest_key_round(struct rf_largest_key *largest, double cost)
 {
     atomic_store(&largest->stride, (uint64_t)(cost / SAMPLES_PER_ROUND) + 1);
-    pthread_mutex_lock(&largest->mutex);
+    RF_LOCK(&largest->mutex);
     if (++largest->rounds_count % WINDOW_ROUNDS == 0) {
         end_window(largest);
     }
-    const uint32_t percent = largest->percent;
-    pthread_mutex_unlock(&largest->mutex);
-    return percent;
+    return largest->percent;
 }
 
 int rf_largest_key_get(struct rf_largest_key *largest, char *ret_key, size_t *ret_size)
 {
-    pthread_mutex_lock(&largest->mutex);
+    RF_LOCK(&largest->mutex);
     const int percent = (int)largest->percent;
     if (percent > 0) {
         memcpy(ret_key, largest->result.key, largest->result.size + 1);
         *ret_size = largest->result.size;
     }
-    pthread_mutex_unlock(&largest->mutex);
     return percent;
 }

@@ -12,6 +12,7 @@
 #include "client/c/replica/view.h"
 #include "core/balance/rebalancer.h"
 #include "core/base/clock.h"
+#include "core/base/scope.h"
 #include "core/base/text.h"
 #include "core/base/thread.h"
 
@@ -105,13 +106,11 @@ static void publish(struct rf_reporter *reporter, const struct rf_rebalancer *re
 static bool sleep_until(struct rf_reporter *reporter, uint64_t end_ns)
 {
     const struct timespec end = rf_clock_timespec(end_ns);
-    pthread_mutex_lock(&reporter->mutex);
+    RF_LOCK(&reporter->mutex);
     while (reporter->is_running &&
            pthread_cond_timedwait(&reporter->has_stopped, &reporter->mutex, &end) == 0) {
     }
-    const bool is_running = reporter->is_running;
-    pthread_mutex_unlock(&reporter->mutex);
-    return is_running;
+    return reporter->is_running;
 }
 
 static void *run(void *context)
@@ -158,13 +157,12 @@ static int start_on_demand(struct rf_reporter *reporter)
         return REGFAST_EFORKED;
     }
     int code = 0;
-    pthread_mutex_lock(&reporter->mutex);
+    RF_LOCK(&reporter->mutex);
     if (!reporter->is_running) {
         code = -ESHUTDOWN;
     } else if (atomic_load(&reporter->rounds) == nullptr) {
         code = start_thread(reporter);
     }
-    pthread_mutex_unlock(&reporter->mutex);
     return code;
 }
 

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "client/c/regfast.h"
+#include "core/base/scope.h"
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* no other lock is taken under it */
 static struct rf_list members;
@@ -44,28 +45,25 @@ int rf_own_member_add(struct rf_own_member *member, const char *group, const cha
     copy_name(member->id, id);
     copy_name(member->addr, addr);
     member->is_listed = true;
-    pthread_mutex_lock(&lock);
+    RF_LOCK(&lock);
     rf_list_append(&members, &member->link);
     changes_count++;
-    pthread_mutex_unlock(&lock);
     return 0;
 }
 
 void rf_own_member_set_addr(struct rf_own_member *member, const char *addr)
 {
-    pthread_mutex_lock(&lock);
+    RF_LOCK(&lock);
     copy_name(member->addr, addr);
     changes_count++;
-    pthread_mutex_unlock(&lock);
 }
 
 void rf_own_member_remove(struct rf_own_member *member)
 {
     if (member->is_listed) {
-        pthread_mutex_lock(&lock);
+        RF_LOCK(&lock);
         rf_list_remove(&members, &member->link);
         changes_count++;
-        pthread_mutex_unlock(&lock);
     }
 }
 

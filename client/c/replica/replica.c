@@ -10,6 +10,7 @@
 #include "client/c/replica/tracker.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/scope.h"
 #include "core/base/text.h"
 
 constexpr int SCANS_WINDOW_MS = 2000; /* a table is built if it pays for itself within this time */
@@ -125,9 +126,8 @@ static void abandon_update(struct rf_replica *replica)
     replica->is_accepted = false;
     replica->is_deferred = false;
     replica->members_wait_ns = 0;
-    pthread_mutex_lock(&replica->mutex);
+    RF_LOCK(&replica->mutex);
     replica->is_unbroken = false;
-    pthread_mutex_unlock(&replica->mutex);
 }
 
 void rf_replica_connected(struct rf_replica *replica, const char *server)
@@ -311,7 +311,7 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
         return code;
     }
     replica->committed = nullptr;
-    pthread_mutex_lock(&replica->mutex);
+    RF_LOCK(&replica->mutex);
     rf_trackers_record(replica, view);
     view->hazard.needs_slow_path |= replica->is_inherited;
     rf_hazard_publish(&replica->hazard, &view->hazard);
@@ -324,7 +324,6 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
         replica->status.updates++;
         note_confirmed(replica, *update_ns);
     }
-    pthread_mutex_unlock(&replica->mutex);
     return 0;
 }
 
@@ -477,9 +476,8 @@ bool rf_replica_wait_for_members(struct rf_replica *replica, uint64_t interval_n
 void rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns)
 {
     if (replica->is_accepted && !replica->is_updating) {
-        pthread_mutex_lock(&replica->mutex);
+        RF_LOCK(&replica->mutex);
         replica->confirmed_ns = now_ns;
-        pthread_mutex_unlock(&replica->mutex);
     }
     rf_replica_tidy(replica, now_ns);
 }
@@ -565,9 +563,8 @@ int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply
         reset_received(replica);
         (void)rf_error_prefix(err, code, "%s: group %s is too large", replica->server,
                               RF_QUOTED(replica->group));
-        pthread_mutex_lock(&replica->mutex);
+        RF_LOCK(&replica->mutex);
         strcpy(replica->refusal, err->text);
-        pthread_mutex_unlock(&replica->mutex);
     }
     return code;
 }
@@ -600,20 +597,18 @@ int rf_replica_flush(struct rf_replica *replica, uint64_t now_ns, struct rf_erro
 
 void rf_replica_set_error(struct rf_replica *replica, int code)
 {
-    pthread_mutex_lock(&replica->mutex);
+    RF_LOCK(&replica->mutex);
     replica->status.error = code;
-    pthread_mutex_unlock(&replica->mutex);
 }
 
 static void mark_stale(struct rf_replica *replica)
 {
     replica->is_accepted = false;
-    pthread_mutex_lock(&replica->mutex);
+    RF_LOCK(&replica->mutex);
     snprintf(replica->refusal, sizeof(replica->refusal),
              "%s: this registry is not synchronized with the cluster, or it started less "
              "than 30 s ago and does not know the group",
              replica->server);
-    pthread_mutex_unlock(&replica->mutex);
 }
 
 void rf_replica_set_state(struct rf_replica *replica, enum rf_cluster_state state)
@@ -693,7 +688,7 @@ void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t sta
                        struct regfast_watch_status *ret_status)
 {
     const size_t size = ret_status->size;
-    pthread_mutex_lock(&replica->mutex);
+    RF_LOCK(&replica->mutex);
     const uint64_t age_ns = now_ns > replica->confirmed_ns ? now_ns - replica->confirmed_ns : 0;
     *ret_status = replica->status;
     ret_status->size = size;
@@ -706,7 +701,6 @@ void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t sta
         ret_status->state = is_stale ? REGFAST_WATCH_STALE : live;
         ret_status->age_ms = age_ns / RF_MS;
     }
-    pthread_mutex_unlock(&replica->mutex);
 }
 
 static struct regfast_member_list *make_list(const struct rf_view *view)

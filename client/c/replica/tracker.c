@@ -11,6 +11,7 @@
 #include "client/c/replica/private.h"
 #include "core/base/cancellation.h"
 #include "core/base/clock.h"
+#include "core/base/scope.h"
 #include "core/catalog/digest.h"
 
 /* The replica's mutex guards the fields that change. */
@@ -105,7 +106,7 @@ bool rf_trackers_would_miss(struct rf_replica *replica, const struct rf_wire_wat
 
 void rf_replica_renew(struct rf_replica *replica, uint64_t until_ns)
 {
-    pthread_mutex_lock(&replica->mutex);
+    RF_LOCK(&replica->mutex);
     const uint64_t now_ns = rf_clock_ns();
     if (until_ns == 0 || replica->refusal[0] != '\0' || replica->status.error != 0) {
         atomic_store(&replica->current_until_ns, 0);
@@ -121,7 +122,6 @@ void rf_replica_renew(struct rf_replica *replica, uint64_t until_ns)
     RF_LIST_EACH(tracker, &replica->trackers, struct regfast_tracker, link) {
         arm(tracker, now_ns);
     }
-    pthread_mutex_unlock(&replica->mutex);
 }
 
 /* ---- for the application ---- */
@@ -199,10 +199,9 @@ int regfast_tracker_next(struct regfast_tracker *tracker, struct regfast_moves *
     if (tracker->process != getpid()) {
         return REGFAST_EFORKED;
     }
-    pthread_mutex_lock(&tracker->replica->mutex);
+    RF_LOCK(&tracker->replica->mutex);
     const uint64_t now_ns = rf_clock_ns();
     const int code = has_news(tracker, now_ns) ? take_news(tracker, now_ns, ret_moves) : 0;
     arm(tracker, now_ns);
-    pthread_mutex_unlock(&tracker->replica->mutex);
     return code;
 }

@@ -11,6 +11,7 @@
 #include "core/base/clock.h"
 #include "core/base/heap.h"
 #include "core/base/random.h"
+#include "core/base/scope.h"
 #include "core/base/thread.h"
 
 /* Unmapping this much takes about 100 us, so a worker leaves it to the thread. */
@@ -209,13 +210,12 @@ static void evict_used_before(struct rf_encoder *encoder, uint64_t end_ns)
 
 static void wake_clients(struct rf_encoder *encoder)
 {
-    pthread_mutex_lock(&encoder->clients_lock);
+    RF_LOCK(&encoder->clients_lock);
     RF_LIST_EACH(client, &encoder->clients, struct rf_encoder_client, link) {
         if (client->is_waiting && !atomic_exchange(&client->has_news, true)) {
             (void)eventfd_write(client->wake_fd, 1); /* fails only if it is already signalled */
         }
     }
-    pthread_mutex_unlock(&encoder->clients_lock);
 }
 
 /* Returns the body's last phase. The caller holds the lock, which is released meanwhile. */
@@ -381,16 +381,14 @@ void rf_encoder_add_client(struct rf_encoder *encoder, struct rf_encoder_client 
                            int wake_fd)
 {
     *client = (struct rf_encoder_client){.encoder = encoder, .wake_fd = wake_fd};
-    pthread_mutex_lock(&encoder->clients_lock);
+    RF_LOCK(&encoder->clients_lock);
     rf_list_append(&encoder->clients, &client->link);
-    pthread_mutex_unlock(&encoder->clients_lock);
 }
 
 void rf_encoder_remove_client(struct rf_encoder_client *client)
 {
-    pthread_mutex_lock(&client->encoder->clients_lock);
+    RF_LOCK(&client->encoder->clients_lock);
     rf_list_remove(&client->encoder->clients, &client->link);
-    pthread_mutex_unlock(&client->encoder->clients_lock);
 }
 
 /* Gives a reference to `wait`. The caller holds the lock. */
@@ -415,13 +413,12 @@ static bool share(const struct rf_service_context *context, const struct rf_body
                   struct rf_body_wait *wait)
 {
     struct rf_encoder *encoder = context->encoder->encoder;
-    pthread_mutex_lock(&encoder->lock);
+    RF_LOCK(&encoder->lock);
     struct rf_body *body = find(encoder, key);
     if (body != nullptr) {
         body->refs++;
         hand_out(context, body, wait);
     }
-    pthread_mutex_unlock(&encoder->lock);
     return body != nullptr;
 }
 
@@ -544,7 +541,6 @@ void rf_body_release(struct rf_body *body)
         return;
     }
     body->refs = 1;
-    pthread_mutex_lock(&encoder->lock);
+    RF_LOCK(&encoder->lock);
     add_garbage(encoder, body);
-    pthread_mutex_unlock(&encoder->lock);
 }

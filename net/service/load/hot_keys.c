@@ -11,6 +11,7 @@
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/base/map.h"
+#include "core/base/scope.h"
 #include "core/base/text.h"
 
 constexpr int COUNTERS_COUNT = 16384;
@@ -58,9 +59,8 @@ void rf_hot_keys_keep_texts(struct rf_hot_keys *hot)
 
 void rf_hot_keys_set_secret(struct rf_hot_keys *hot, struct rf_secret secret)
 {
-    pthread_mutex_lock(&hot->lock);
+    RF_LOCK(&hot->lock);
     hot->secret = secret;
-    pthread_mutex_unlock(&hot->lock);
 }
 
 /* ---- counting ---- */

@@ -14,6 +14,7 @@
 #include "core/base/clock.h"
 #include "core/base/heap.h"
 #include "core/base/map.h"
+#include "core/base/scope.h"
 #include "core/lease/codec.h"
 #include "core/lease/field.h"
 #include "core/value/record.h"
@@ -256,7 +257,7 @@ static bool list_changes(struct rf_unsaved_list *list, const struct rf_catalog *
 
 void rf_ring_snapshot_add(struct rf_ring_snapshot *snapshot, const struct rf_catalog_diff *diff)
 {
-    pthread_mutex_lock(&snapshot->lock);
+    RF_LOCK(&snapshot->lock);
     snapshot->needs_all |= diff->is_lost;
     for (size_t i = 0; !snapshot->needs_all && i < diff->groups_count; i++) {
         snapshot->needs_all = !list_changes(&snapshot->queue, diff->after, &diff->groups[i]) ||
@@ -268,7 +269,6 @@ void rf_ring_snapshot_add(struct rf_ring_snapshot *snapshot, const struct rf_cat
     if (snapshot->needs_all || snapshot->queue.count > 0) {
         rf_log_file_wake(snapshot->file);
     }
-    pthread_mutex_unlock(&snapshot->lock);
 }
 
 /* Lists all members of the published catalog, and sets *ret_version to its version. They are
@@ -377,9 +377,8 @@ static bool begin_replacement(struct rf_ring_snapshot *snapshot, struct rf_unsav
         return true;
     }
     clear(list);
-    pthread_mutex_lock(&snapshot->lock);
+    RF_LOCK(&snapshot->lock);
     snapshot->needs_all = true;
-    pthread_mutex_unlock(&snapshot->lock);
     return false;
 }
 

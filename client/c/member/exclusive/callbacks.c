@@ -10,6 +10,7 @@
 
 #include "client/c/member/exclusive/keys.h"
 #include "client/c/member/exclusive/private.h"
+#include "core/base/scope.h"
 
 constexpr int LINES_MAX = 4096; /* At most so many lines of the log wait for the application. */
 constexpr int WARNING_PERIOD_S = 10;
@@ -126,7 +127,7 @@ void *rf_exclusive_run_notifications(void *context)
 {
     struct rf_exclusive *exclusive = context;
     (void)pthread_setname_np(pthread_self(), "rf-notify");
-    pthread_mutex_lock(&exclusive->mutex);
+    RF_LOCK(&exclusive->mutex);
     for (;;) {
         const bool has_delivered = deliver_notifications(exclusive);
         if (has_delivered) {
@@ -137,7 +138,6 @@ void *rf_exclusive_run_notifications(void *context)
         }
         pthread_cond_wait(&exclusive->has_notifications, &exclusive->mutex);
     }
-    pthread_mutex_unlock(&exclusive->mutex);
     return nullptr;
 }
 
@@ -228,7 +228,7 @@ void *rf_exclusive_run_cleanups(void *context)
 {
     struct rf_exclusive *exclusive = context;
     (void)pthread_setname_np(pthread_self(), "rf-cleanup");
-    pthread_mutex_lock(&exclusive->mutex);
+    RF_LOCK(&exclusive->mutex);
     while (exclusive->cleanups.first != nullptr || !exclusive->ends_cleanups) {
         struct task *task = earliest_task(exclusive);
         if (task != nullptr && (task->due_ns <= rf_clock_ns() || exclusive->ends_cleanups)) {
@@ -238,6 +238,5 @@ void *rf_exclusive_run_cleanups(void *context)
         const struct timespec end = rf_clock_timespec(task != nullptr ? task->due_ns : UINT64_MAX);
         pthread_cond_timedwait(&exclusive->has_cleanups, &exclusive->mutex, &end);
     }
-    pthread_mutex_unlock(&exclusive->mutex);
     return nullptr;
 }

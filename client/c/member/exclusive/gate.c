@@ -7,6 +7,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/random.h"
+#include "core/base/scope.h"
 #include "core/base/thread.h"
 
 constexpr int INDEX_SLOTS = 2 * RF_USED_MAX;
@@ -135,9 +136,8 @@ void regfast_permit_mark_written(struct regfast_permit *permit)
     if (permit == nullptr) {
         return;
     }
-    pthread_mutex_lock(&permit->gate->mutex);
+    RF_LOCK(&permit->gate->mutex);
     note_use(permit->gate, permit->position);
-    pthread_mutex_unlock(&permit->gate->mutex);
 }
 
 void regfast_release(struct regfast_permit *permit)
@@ -163,31 +163,29 @@ void regfast_release(struct regfast_permit *permit)
 
 bool rf_gate_allow_refusals(struct rf_gate *gate)
 {
-    pthread_mutex_lock(&gate->mutex);
+    RF_LOCK(&gate->mutex);
     const bool is_change = !gate->may_refuse;
     gate->may_refuse = true;
     if (is_change) {
         pthread_cond_broadcast(&gate->has_changed);
     }
-    pthread_mutex_unlock(&gate->mutex);
     return is_change;
 }
 
 bool rf_gate_keep_open_until(struct rf_gate *gate, uint64_t deadline_ns)
 {
-    pthread_mutex_lock(&gate->mutex);
+    RF_LOCK(&gate->mutex);
     const bool was_closed = !is_open(gate);
     gate->open_until_ns = deadline_ns;
     if (was_closed) {
         pthread_cond_broadcast(&gate->has_changed);
     }
-    pthread_mutex_unlock(&gate->mutex);
     return was_closed;
 }
 
 void rf_gate_admit(struct rf_gate *gate, struct rf_keys keys)
 {
-    pthread_mutex_lock(&gate->mutex);
+    RF_LOCK(&gate->mutex);
     gate->served = keys;
     RF_LIST_EACH(permit, &gate->permits, struct regfast_permit, link) {
         if (!rf_set_contains(keys.ranges, permit->position)) {
@@ -195,22 +193,19 @@ void rf_gate_admit(struct rf_gate *gate, struct rf_keys keys)
         }
     }
     pthread_cond_broadcast(&gate->has_changed);
-    pthread_mutex_unlock(&gate->mutex);
 }
 
 void rf_gate_delay(struct rf_gate *gate, const struct rf_set *keys)
 {
-    pthread_mutex_lock(&gate->mutex);
+    RF_LOCK(&gate->mutex);
     gate->delayed = keys;
     pthread_cond_broadcast(&gate->has_changed);
-    pthread_mutex_unlock(&gate->mutex);
 }
 
 void rf_gate_track(struct rf_gate *gate, const struct rf_set *keys)
 {
-    pthread_mutex_lock(&gate->mutex);
+    RF_LOCK(&gate->mutex);
     gate->tracked = keys;
-    pthread_mutex_unlock(&gate->mutex);
 }
 
 /* Takes the mutex, and returns an array for *count positions, which it has allocated without it. */

@@ -14,6 +14,7 @@
 #include "core/base/backoff.h"
 #include "core/base/clock.h"
 #include "core/base/list.h"
+#include "core/base/scope.h"
 #include "core/base/thread.h"
 #include "core/lease/request.h"
 #include "core/os/file.h"
@@ -735,7 +736,7 @@ void rf_lease_renewer_free(struct rf_lease_renewer *renewer)
 int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed, uint32_t timeout_ms)
 {
     int code = 0;
-    pthread_mutex_lock(&lock);
+    RF_LOCK(&lock);
     const bool is_unknown = !renewer->was_answered && rf_is_refusal(renewer->status.code);
     if (renewer->request.sequence > 0 && !is_unknown &&
         renewer->state != REGFAST_REGISTRATION_LEFT) {
@@ -748,7 +749,6 @@ int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed, u
                                                            : -ETIMEDOUT;
     }
     renewer->is_stopping = true;
-    pthread_mutex_unlock(&lock);
     return code;
 }
 
@@ -767,10 +767,8 @@ int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_
 
 bool rf_lease_renewer_is_answered(struct rf_lease_renewer *renewer)
 {
-    pthread_mutex_lock(&lock);
-    const bool is_answered = renewer->is_answered && !renewer->has_fallback;
-    pthread_mutex_unlock(&lock);
-    return is_answered;
+    RF_LOCK(&lock);
+    return renewer->is_answered && !renewer->has_fallback;
 }
 
 uint64_t rf_lease_renewer_ttl_ns(const struct rf_lease_renewer *renewer)
@@ -785,11 +783,8 @@ uint64_t rf_lease_renewer_instance(const struct rf_lease_renewer *renewer)
 
 bool rf_lease_renewer_is_secured(struct rf_lease_renewer *renewer)
 {
-    pthread_mutex_lock(&lock);
-    const bool is_secured =
-        renewer->credentials.tls != nullptr || renewer->credentials.token[0] != '\0';
-    pthread_mutex_unlock(&lock);
-    return is_secured;
+    RF_LOCK(&lock);
+    return renewer->credentials.tls != nullptr || renewer->credentials.token[0] != '\0';
 }
 
 /* ---- the transport of a lifecycle ---- */
@@ -797,7 +792,7 @@ bool rf_lease_renewer_is_secured(struct rf_lease_renewer *renewer)
 static void report_lease(void *context, struct rf_lifecycle *life)
 {
     struct rf_lease_renewer *renewer = context;
-    pthread_mutex_lock(&lock);
+    RF_LOCK(&lock);
     if (renewer->stored_sequence != 0) {
         rf_lifecycle_stored(life, renewer->stored_weights,
                             renewer->state == REGFAST_REGISTRATION_WAITING);
@@ -811,7 +806,6 @@ static void report_lease(void *context, struct rf_lifecycle *life)
         renewer->has_new_weight_error = false;
         rf_lifecycle_refused(life, renewer->fields.weights);
     }
-    pthread_mutex_unlock(&lock);
 }
 
 static bool are_reports_equal(const struct rf_load_report *a, const struct rf_load_report *b)
@@ -894,13 +888,12 @@ static int publish(void *context, const struct rf_lifecycle *life, unsigned part
     if (life->phase == RF_PHASE_READING) {
         return 0;
     }
-    pthread_mutex_lock(&lock);
+    RF_LOCK(&lock);
     const int code = set_fields(renewer, &life->fields, err);
     if (renewer->has_fallback != life->is_refused) {
         renewer->has_fallback = life->is_refused;
         wake(renewer);
     }
-    pthread_mutex_unlock(&lock);
     return code;
 }
 
