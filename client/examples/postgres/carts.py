@@ -15,6 +15,7 @@ import logging
 import os
 import re
 import secrets
+import signal
 import sys
 
 import fastapi
@@ -219,6 +220,8 @@ async def serve(watch, member_id, addr, registries):
 if __name__ == "__main__":
     if len(sys.argv) != 4:
         sys.exit("usage: carts.py ID HOST:PORT REGISTRY:9800[,...]")
+    # After a clean stop, uvicorn raises the signal again, which would end the process before it has closed its pool.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     # Entering the watch itself would wait for a first copy of the group, which the map does not need.
     with contextlib.closing(regfast.watch(GROUP, registries=sys.argv[3])) as group_watch:
         asyncio.run(serve(group_watch, *sys.argv[1:]))

@@ -49,7 +49,8 @@ def old_command(language, directory, version=PREVIOUS):
         run("cc", "-o", program, tree / "client/examples/counter.c", *flags, "-lregfast", "-pthread")
         return [program]
     variables = f"PYTHONPATH={tree}/client/python", f"REGFAST_LIBRARY={libraries}/libregfast.so"
-    return ["env", *variables, sys.executable, "-B", tree / "client/examples/counter.py"]
+    # After a clean stop, uvicorn raises the signal again, for which that release's example has no handler.
+    return ["env", "--ignore-signal=TERM", *variables, sys.executable, "-B", tree / "client/examples/counter.py"]
 
 
 def await_ready(member):
