@@ -52,6 +52,21 @@ def test_a_missing_pkg_config_is_named(tmp_path):
     assert "pkgconf" in missing_packages(configure(TOP, tmp_path, env={"PKG_CONFIG": "/bin/false"}, code=1))
 
 
+@pytest.mark.packages  # That part installs Debian's toolchain.
+@pytest.mark.parametrize(
+    "cmake, option, name",
+    [
+        ("/usr/bin/cmake", "-DCMAKE_C_COMPILER=gcc", "CMake"),
+        ("cmake", "-DCMAKE_C_COMPILER=/usr/bin/gcc", "GCC"),
+        ("cmake", "-DPYTHON3=/usr/bin/python3", "Python"),
+    ],
+    ids=["cmake", "gcc", "python"],
+)
+def test_an_old_program_of_debian_gets_one_message(tmp_path, cmake, option, name):
+    errors = " ".join(run(cmake, "-GNinja", "-S", TOP, "-B", tmp_path, option, code=1, timeout=BUILD_S).stderr.split())
+    assert errors.count("CMake Error") == 1 and re.search(rf"but found {name} \d.*tools/install-toolchain", errors)
+
+
 @pytest.mark.full
 def test_a_build_with_musl_says_that_it_needs_glibc(tmp_path):
     need("musl-gcc")

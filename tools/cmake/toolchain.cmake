@@ -5,8 +5,8 @@ function(rf_require_version name version minimum)
     if(version VERSION_LESS minimum)
         message(FATAL_ERROR
             "regfast needs GCC 16 or Clang 22, CMake 4.4 and Python 3.15, but found ${name} ${version}. "
-            "Put them into the PATH, and configure a new build directory. conda-forge has all three: "
-            "docs/install.md shows how to get them from there.")
+            "Put them into the PATH, and configure a new build directory. "
+            "tools/install-toolchain fetches all three from conda-forge; see docs/install.md.")
     endif()
 endfunction()
 
