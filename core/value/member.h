@@ -171,7 +171,7 @@ struct rf_member {
 
     /* Whether the member, its source or a mark has fixed the weight. If false, rf_member_resolve
      * chooses it, and `weight` says only whether the member is draining. A PUT without the flag
-     * never drains: its `weight` is replaced by a default, which only registries of 0.6 use. */
+     * never drains: its `weight` is replaced by RF_REPLICAS_DEFAULT. */
     bool has_weight;
 
     /* Its health check fails or has not passed yet, according to the member itself, the registries'

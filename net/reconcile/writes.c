@@ -114,15 +114,7 @@ static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_e
     }
     const enum rf_member_source source = rf_lease_backend(writes->shared)->source;
     if (!lease->member.has_weight) {
-        /* This release ignores the stored weight of such a member. A registry of 0.6 uses it in v2
-         * and crc32, also if the group only votes for one of those later. */
-        const struct rf_member_table_sums sums =
-            rf_member_table_sums(writes->reconciler->table, lease->member.group);
-        const enum rf_placement placement =
-            sums.in_ring_count > 0 ? sums.placement : vote_of(writes, lease).placement;
-        lease->member.weight = rf_placement_is_by_id(placement)
-                                   ? rf_default_weight(placement, source)
-                                   : RF_REPLICAS_DEFAULT;
+        lease->member.weight = RF_REPLICAS_DEFAULT; /* 0 would drain the member */
     }
     struct rf_member member = lease->member;
     member.source = source;
