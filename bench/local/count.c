@@ -16,7 +16,7 @@
 #include "core/base/assert.h"
 #include "core/base/countof.h"
 
-#if defined(BENCH_IS_SANITIZED) || !defined(__GLIBC__)
+#ifdef BENCH_IS_SANITIZED
 
 struct local_counts local_count(void (*run)(void *user), void *user)
 {

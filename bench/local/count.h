@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 struct local_counts {
-    bool is_counted; /* needs seccomp, glibc, and a build without sanitizers */
+    bool is_counted; /* needs seccomp, and a build without sanitizers */
     uint64_t system_calls;
     uint64_t allocations;
 };

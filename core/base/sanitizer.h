@@ -7,25 +7,15 @@
  */
 #pragma once
 
-#if defined(__SANITIZE_THREAD__)
+#ifdef __SANITIZE_THREAD__
 #define RF_HAS_TSAN 1
-#elif defined(__has_feature)
-#if __has_feature(thread_sanitizer)
-#define RF_HAS_TSAN 1
-#endif
-#endif
-#ifndef RF_HAS_TSAN
+#else
 #define RF_HAS_TSAN 0
 #endif
 
-#if defined(__SANITIZE_ADDRESS__)
+#ifdef __SANITIZE_ADDRESS__
 #define RF_HAS_ASAN 1
-#elif defined(__has_feature)
-#if __has_feature(address_sanitizer)
-#define RF_HAS_ASAN 1
-#endif
-#endif
-#ifndef RF_HAS_ASAN
+#else
 #define RF_HAS_ASAN 0
 #endif
 

@@ -65,9 +65,7 @@ static void wake(int event_fd)
  */
 static void reset_resolver_state(void)
 {
-#ifdef __GLIBC__
     memset(&_res, 0, sizeof(_res));
-#endif
 }
 
 static void *run(void *context)
