@@ -120,9 +120,6 @@ static int take_page(struct reader *reader, const struct rf_session_event *event
     if (!rf_wire_is_answer(event->header.status)) {
         return rf_session_read_error(&event->header, event->payload, err);
     }
-    if (event->header.status == RF_WIRE_STALE && event->header.payload_size == 0) {
-        return 0; /* a registry of 0.6 sends it before a group's first exception */
-    }
     struct rf_wire_watch_reply page;
     int code = rf_wire_watch_reply_decode(event->payload, event->header.payload_size, &page, err);
     if (code < 0) {

@@ -254,9 +254,7 @@ static int on_page(struct regfast_watch *watch, const struct rf_session_event *e
     struct regfast_client *client = watch->client;
     struct rf_wire_watch_reply page;
     RF_ASSERT(watch->is_begun);
-    /* A registry of 0.6 sends an empty stale reply before a group's first exception. */
-    if (watch->retry_ns != 0 ||
-        (event->header.status == RF_WIRE_STALE && event->header.payload_size == 0)) {
+    if (watch->retry_ns != 0) {
         return 0;
     }
     if (!rf_wire_is_answer(event->header.status)) {
