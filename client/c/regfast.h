@@ -68,12 +68,11 @@
  * target `Regfast::regfast`. For libregfast.a use `pkg-config --static --libs regfast`, or the
  * target `Regfast::regfast_static`; it also needs Concurrency Kit, xxHash, OpenSSL and zlib
  * (Debian: libck-dev, libxxhash-dev, libssl-dev, zlib1g-dev).
- * Compatibility: A program keeps working with newer versions of the library, whose structs may have
- * more fields. If a struct has the field `size`, set it to the size of the struct, and unused
- * fields to 0. Other structs that you allocate have `reserved` space, which you must not use.
- * Structs that the library allocates are reached through pointers, also in lists. Only the pairs
- * struct regfast_key and struct regfast_meta never grow. Expect enum values and error codes that
- * this header does not have.
+ * Compatibility: A program keeps working with newer versions of the library that have the same
+ * soname. Until 1.0, each minor release has its own soname, for which you rebuild the program. If
+ * a struct has the field `size`, it may grow: set that to the size of the struct, and unused
+ * fields to 0. Structs that the library allocates may grow too, and are reached through pointers,
+ * also in lists. Expect enum values and error codes that this header does not have.
  */
 #ifndef REGFAST_H
 #define REGFAST_H

@@ -55,15 +55,5 @@ size_t rf_request_encode(const struct rf_request *request, uint8_t *out, size_t 
 int rf_request_do(struct rf_request *request, struct rf_call *call, char *errbuf,
                   size_t errbuf_size);
 
-/* The smallest `size` that is accepted for each public struct. These never change. */
-constexpr int RF_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_options, token);
-constexpr int RF_REGISTER_OPTIONS_SIZE_MIN =
-    offsetof(struct regfast_register_options, lease) + sizeof(void *);
-constexpr int RF_GOSSIP_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_gossip_options, profile);
-constexpr int RF_LEASE_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_lease_options, token);
-constexpr int RF_WATCH_STATUS_SIZE_MIN = RF_SIZE_UP_TO(regfast_watch_status, fencing_token);
-constexpr int RF_EXCLUSIVE_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_exclusive_options, reserved_1);
-constexpr int RF_EXCLUSIVE_STATUS_SIZE_MIN = RF_SIZE_UP_TO(regfast_exclusive_status, resets);
-
 /* Copies the message to `errbuf` if `code` is negative. Returns `code`. */
 int rf_client_report(int code, const struct rf_error *err, char *errbuf, size_t errbuf_size);

@@ -31,7 +31,6 @@ struct regfast_choice {
     /* 1: it is the key's owner, in the zone if one was given. 0: the key is hot, and was spread */
     int is_owner;
     char zone[REGFAST_NAME_SIZE]; /* of the member, or "" */
-    uint64_t reserved[4];         /* for later versions */
 };
 
 /*

@@ -95,8 +95,6 @@ struct regfast_ownership {
     /* The key's owner, from the same version of the copy as `is_mine`. All zero if there is no copy
      * yet, or the ring is empty */
     struct regfast_owner owner;
-
-    uint64_t reserved[4]; /* for later versions */
 };
 
 /*

@@ -23,7 +23,6 @@ struct regfast_owner {
     uint64_t fencing_token;
     char id[REGFAST_NAME_SIZE];   /* the member's name, for example "web-1" */
     char addr[REGFAST_NAME_SIZE]; /* the address that the member registered, usually HOST:PORT */
-    uint64_t reserved[8];         /* for later versions */
 };
 
 struct regfast_key {
@@ -149,7 +148,6 @@ struct regfast_completion {
     /* The error message, or "". It is valid until the next regfast_next_completion or regfast_close
      */
     const char *error;
-    uint64_t reserved[4]; /* for later versions */
 };
 
 /*

@@ -16,10 +16,6 @@ int rf_client_read_options(const char *name, const void *options, size_t size_mi
         return rf_error_set(err, -EINVAL, "%s of size %zu: expected at least %zu; was `size` set?",
                             name, size, size_min);
     }
-    if (size < known_size && size % sizeof(size_t) != 0) {
-        return rf_error_set(err, -EINVAL, "%s of size %zu ends within a field; was `size` set?",
-                            name, size);
-    }
     const uint8_t *bytes = options;
     for (size_t i = known_size; i < size; i++) {
         if (bytes[i] != 0) {
@@ -37,9 +33,8 @@ int rf_match_options_read(const struct regfast_match_options *options,
                           struct rf_match_options *ret_options, struct rf_error *err)
 {
     struct regfast_match_options known;
-    const int code =
-        rf_client_read_options("match options", options, RF_SIZE_UP_TO(regfast_match_options, cost),
-                               &known, sizeof(known), err);
+    const int code = rf_client_read_options("match options", options, RF_MATCH_OPTIONS_SIZE_MIN,
+                                            &known, sizeof(known), err);
     *ret_options = (struct rf_match_options){rf_slice_text(known.zone != nullptr ? known.zone : ""),
                                              known.cost, known.spread != 0};
     if (code < 0) {

@@ -191,15 +191,10 @@ static void options_that_are_too_short_or_nonsense_are_refused(void **)
     struct regfast_options options = {.size = sizeof(options), .background = 77};
     assert_int_equal(regfast_open("h:1", &options, &client, error, sizeof(error)), -EINVAL);
     assert_string_equal(error, "option background 77: allowed 0, 1");
-    const size_t smallest_size = offsetof(struct regfast_options, max_copy_memory);
-    for (size_t size = 0; size < sizeof(options); size++) {
-        options.size = size;
-        options.background = 0;
-        const int code = regfast_open("h:1", &options, &client, error, sizeof(error));
-        assert_int_equal(code, size == smallest_size ? 0 : -EINVAL);
-        if (code == 0) {
-            regfast_close(client);
-        }
+    options.background = 0;
+    for (options.size = 0; options.size < sizeof(options); options.size++) {
+        assert_int_equal(regfast_open("h:1", &options, &client, error, sizeof(error)), -EINVAL);
+        assert_non_null(strstr(error, "was `size` set?"));
     }
 }
 

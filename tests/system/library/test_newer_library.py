@@ -14,7 +14,8 @@ from harness import TOP, run, until
 
 pytestmark = pytest.mark.unsanitized  # a sanitizer's allocator is not safe in the child of a program with threads
 
-PAIRS = {"regfast_key", "regfast_meta"}  # regfast.h promises that these never grow
+# These change only with the soname.
+FIXED = {f"regfast_{name}" for name in ("key", "meta", "owner", "choice", "ownership", "completion")}
 MEMBERS, WATCH = 4, 8
 OPTIONAL_FIELDS_SIZE = 14  # of a member record without marks, load and disabled points
 
@@ -22,11 +23,8 @@ OPTIONAL_FIELDS_SIZE = 14  # of a member record without marks, load and disabled
 def add_field(found):
     """Extends a struct as docs/internals/client.md prescribes."""
     name, body = found.groups()
-    if name in PAIRS:
+    if name in FIXED:
         return found[0]
-    body, has_reserve = re.subn(r"uint64_t reserved\[(\d+)\];", r"uint64_t added, reserved[\1 - 1];", body)
-    if has_reserve:
-        return f"struct {name} {{{body}}};"
     grown = f"struct {name} {{{body} char added[24]; }};"
     if body.lstrip().startswith("size_t size;"):  # an older program would not have set the padding
         grown += f'_Static_assert(offsetof(struct {name}, added) == sizeof(struct {{{body}}}), "padding at the end");'

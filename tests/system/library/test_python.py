@@ -861,6 +861,15 @@ def test_without_the_library():
     assert "ImportError: cannot load libregfast" in result.stderr
 
 
+def test_a_library_with_another_soname_is_refused(tmp_path):
+    library = tmp_path / "libregfast.so"
+    run("gcc", "-shared", "-Wl,-soname,libregfast.so.0", "-o", library, "-xc", "/dev/null")
+    result = run(
+        sys.executable, "-Bc", "import regfast", code=1, env={"PYTHONPATH": MODULE, "REGFAST_LIBRARY": library}
+    )
+    assert f"ImportError: {library} belongs to another release" in result.stderr
+
+
 # ---- Signals and fork ----
 
 

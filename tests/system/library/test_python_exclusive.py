@@ -524,15 +524,6 @@ def test_wrong_options_are_named(regfast, options, register, text):
         regfast.register(GROUP, id="a", addr="a:1", registries="127.0.0.1:1", exclusive=state, **register)
 
 
-def test_an_old_program_may_set_the_reserved_options(regfast, cluster, registry):
-    state = regfast.Exclusive(pack=list, install=max, drop=id, secret=SECRET)
-    state._options.reserved_1 = 1
-    state._options.reserved_2 = 1
-    member = regfast.register(GROUP, id="a", addr="a:1", registries=registry.addr, lease=True, exclusive=state)
-    cluster.defer(member._abandon)
-    until(lambda: state.status.held_share == 1)
-
-
 def test_a_token_without_the_grant_to_read_is_reported(regfast, cluster):
     secure = cluster.secure()
     secure.add("member", f"register:{GROUP}")
