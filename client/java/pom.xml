@@ -23,6 +23,8 @@
   </modules>
 
   <properties>
+    <boot.version>4.2.0</boot.version>
+    <cloud.version>2026.0.0</cloud.version>
     <junit.version>6.1.3</junit.version>
     <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>

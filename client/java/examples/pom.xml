@@ -11,7 +11,7 @@
 
   <artifactId>regfast-examples</artifactId>
   <packaging>pom</packaging>
-  <description>Spring Boot applications, which the tests run. They are built for Boot 4, or with -Dboot=3 for 3.5.</description>
+  <description>Spring Boot applications, which the tests run.</description>
 
   <modules>
     <module>service</module>
@@ -22,20 +22,12 @@
     <module>workloads</module>
     <module>jetty</module>
     <module>clients</module>
+    <module>http-interfaces</module>
     <module>gateway-webflux</module>
     <module>gateway-webmvc</module>
     <module>eureka-server</module>
     <module>eureka-client</module>
   </modules>
-
-  <properties>
-    <boot>4</boot>
-    <boot.version>4.2.0</boot.version>
-    <cloud.version>2026.0.0</cloud.version>
-    <grpc.group>org.springframework.boot</grpc.group>
-    <grpc.server>spring-boot-starter-grpc-server</grpc.server>
-    <grpc.client>spring-boot-starter-grpc-client</grpc.client>
-  </properties>
 
   <dependencyManagement>
     <dependencies>
@@ -57,7 +49,6 @@
   </dependencyManagement>
 
   <build>
-    <directory>target/boot${boot}</directory>
     <plugins>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
@@ -70,46 +61,4 @@
       </plugin>
     </plugins>
   </build>
-
-  <profiles>
-    <profile>
-      <id>boot4</id>
-      <activation>
-        <property>
-          <name>boot</name>
-          <value>!3</value>
-        </property>
-      </activation>
-      <modules>
-        <module>http-interfaces</module>
-      </modules>
-    </profile>
-    <profile>
-      <id>boot3</id>
-      <activation>
-        <property>
-          <name>boot</name>
-          <value>3</value>
-        </property>
-      </activation>
-      <properties>
-        <boot.version>3.5.16</boot.version>
-        <cloud.version>2025.0.0</cloud.version>
-        <grpc.group>org.springframework.grpc</grpc.group>
-        <grpc.server>spring-grpc-server-spring-boot-starter</grpc.server>
-        <grpc.client>spring-grpc-client-spring-boot-starter</grpc.client>
-      </properties>
-      <dependencyManagement>
-        <dependencies>
-          <dependency>
-            <groupId>org.springframework.grpc</groupId>
-            <artifactId>spring-grpc-dependencies</artifactId>
-            <version>0.12.0</version>
-            <type>pom</type>
-            <scope>import</scope>
-          </dependency>
-        </dependencies>
-      </dependencyManagement>
-    </profile>
-  </profiles>
 </project>

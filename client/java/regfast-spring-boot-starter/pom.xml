@@ -13,7 +13,7 @@
   <name>regfast-spring-boot-starter</name>
   <description>Registers a Spring Boot application with regfast, and routes its requests by key</description>
 
-  <!-- The starter is compiled against the oldest versions that it supports. An application's own BOMs override them. -->
+  <!-- An application's own BOMs override these versions. -->
   <dependencyManagement>
     <dependencies>
       <dependency>
@@ -27,14 +27,14 @@
       <dependency>
         <groupId>org.springframework.boot</groupId>
         <artifactId>spring-boot-dependencies</artifactId>
-        <version>3.5.16</version>
+        <version>${boot.version}</version>
         <type>pom</type>
         <scope>import</scope>
       </dependency>
       <dependency>
         <groupId>org.springframework.cloud</groupId>
         <artifactId>spring-cloud-dependencies</artifactId>
-        <version>2025.0.0</version>
+        <version>${cloud.version}</version>
         <type>pom</type>
         <scope>import</scope>
       </dependency>
@@ -70,14 +70,12 @@
     <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-health</artifactId>
-      <version>4.2.0</version>
       <scope>provided</scope>
-      <exclusions>
-        <exclusion>
-          <groupId>*</groupId>
-          <artifactId>*</artifactId>
-        </exclusion>
-      </exclusions>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.boot</groupId>
+      <artifactId>spring-boot-web-server</artifactId>
+      <scope>provided</scope>
     </dependency>
     <dependency>
       <groupId>io.micrometer</groupId>
@@ -123,7 +121,7 @@
     </dependency>
     <dependency>
       <groupId>org.springframework.cloud</groupId>
-      <artifactId>spring-cloud-gateway-server</artifactId>
+      <artifactId>spring-cloud-gateway-server-webflux</artifactId>
       <scope>provided</scope>
       <exclusions>
         <exclusion>
@@ -134,7 +132,7 @@
     </dependency>
     <dependency>
       <groupId>org.springframework.cloud</groupId>
-      <artifactId>spring-cloud-gateway-server-mvc</artifactId>
+      <artifactId>spring-cloud-gateway-server-webmvc</artifactId>
       <scope>provided</scope>
       <exclusions>
         <exclusion>
@@ -146,7 +144,6 @@
     <dependency>
       <groupId>org.springframework.grpc</groupId>
       <artifactId>spring-grpc-core</artifactId>
-      <version>0.12.0</version>
       <scope>provided</scope>
       <exclusions>
         <exclusion>
@@ -197,7 +194,7 @@
             <path>
               <groupId>org.springframework.boot</groupId>
               <artifactId>spring-boot-configuration-processor</artifactId>
-              <version>3.5.16</version>
+              <version>${boot.version}</version>
             </path>
           </annotationProcessorPaths>
         </configuration>

@@ -24,7 +24,6 @@ START_S = 300  # several JVMs start at once on a busy machine
 
 # A process that gets no CPU for longer than a drain delay, or than a refusal is repeated, does fail requests.
 MARKS = [pytest.mark.full, pytest.mark.unsanitized, pytest.mark.timeout(3600)]
-both_boots = pytest.mark.parametrize("boot", [3, 4], ids=["boot3", "boot4"])  # examples/pom.xml has the versions
 
 
 @functools.cache
@@ -45,14 +44,13 @@ def built(build):
         for path in files:
             (copy / path).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy2(ROOT / path, copy / path)
-        for boot in 3, 4:
-            maven("--quiet", "-Pexamples", f"-Dboot={boot}", "-Dmaven.test.skip", "package", cwd=copy)
+        maven("--quiet", "-Pexamples", "-Dmaven.test.skip", "package", cwd=copy)
         stamp.write_text(digest)
     return copy
 
 
-def class_path(build, boot, example):
-    target = built(build) / f"examples/{example}/target/boot{boot}"
+def class_path(build, example):
+    target = built(build) / f"examples/{example}/target"
     return [str(target / "classes"), *(target / "classpath.txt").read_text().split(os.pathsep)]
 
 
@@ -100,7 +98,7 @@ class Application(Process):
         assert self.wait() == 128 + number
 
 
-def start(cluster, boot, example, settings, jars=lambda jars: jars, jvm=JVM, **options):
+def start(cluster, example, settings, jars=lambda jars: jars, jvm=JVM, **options):
     """Starts an example on free ports, without waiting. `settings` are properties, and `jars` changes its class path."""
     defaults = {
         "server.port": 0,
@@ -108,7 +106,7 @@ def start(cluster, boot, example, settings, jars=lambda jars: jars, jvm=JVM, **o
         "spring.main.banner-mode": "off",
         "logging.level.org.springframework.boot.availability": "debug",
     }
-    path = os.pathsep.join(jars(class_path(cluster.build, boot, example)))
+    path = os.pathsep.join(jars(class_path(cluster.build, example)))
     arguments = [f"--{name}={value}" for name, value in (defaults | settings).items()]
     return cluster.start(
         *jvm, "-cp", path, "example.Application", *arguments, name=example, kind=Application, **options

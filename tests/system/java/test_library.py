@@ -71,10 +71,12 @@ def test_a_large_value_moves_and_an_unreadable_key_stays_alone(registry):
 
 
 def run_spring(registry, main_class):
+    *jvm, path, _ = java_program(main_class, module="regfast-spring-boot-starter")
     run(
-        *java_program(main_class, module="regfast-spring-boot-starter"),
+        *jvm,
+        re.sub(r":[^:]*spring-cloud-gateway[^:]*", "", path),  # The gateways lack their own dependencies here.
+        main_class,
         "--spring.main.web-application-type=none",
-        "--spring.main.allow-bean-definition-overriding=true",  # The class path has parts of both Boot 3 and Boot 4.
         "--spring.application.name=web",
         f"--regfast.registries={registry.addr}",
         f"--regfast.member.address={CLOSED}",

@@ -76,7 +76,7 @@ class Redirector(http.server.BaseHTTPRequestHandler):
 class Scene:
     """Two members, and `callers`: {name: (application, prefix of its paths)}."""
 
-    def __init__(self, cluster, boot):
+    def __init__(self, cluster):
         spring.built(cluster.build)
         self.registry = cluster.registry("-allow-leases")
         self.relay = Relay(cluster, self.registry)
@@ -85,9 +85,7 @@ class Scene:
             "regfast.member.group": GROUP,
             "regfast.member.metadata.zone": "a",
         }
-        self.members = {
-            name: spring.start(cluster, boot, "counter", member | {"regfast.member.id": name}) for name in "ab"
-        }
+        self.members = {name: spring.start(cluster, "counter", member | {"regfast.member.id": name}) for name in "ab"}
         caller = {
             "regfast.registries": self.relay.addr,
             "regfast.discovery": "false",
@@ -98,26 +96,25 @@ class Scene:
             "spring.cloud.loadbalancer.retry.enabled": "true",
             "spring.cloud.loadbalancer.retry.retryable-status-codes": 503,
         }
-        self.plain = spring.start(cluster, boot, "clients", caller, spring.without("spring-retry"))
-        self.retrying = spring.start(cluster, boot, "clients", caller | retries)
+        self.plain = spring.start(cluster, "clients", caller, spring.without("spring-retry"))
+        self.retrying = spring.start(cluster, "clients", caller | retries)
         # This gateway is a member too, of a group in which it owns almost no keys.
         self.registry.write(
             "PUT", "/v1/groups/edge/members/other", {"addr": "[::1]:1", "ttl": 3600, "meta": {"secure": "true"}}
         )
         edge = {"regfast.member.enabled": "true", "regfast.member.group": "edge", "regfast.member.weight": 1}
         self.gateways = {
-            name: spring.start(cluster, boot, name, caller | own)
+            name: spring.start(cluster, name, caller | own)
             for name, own in (("gateway-webflux", {}), ("gateway-webmvc", edge))
         }
         self.callers = {name: (gateway.ready(), "") for name, gateway in self.gateways.items()}
         self.callers |= {kind: (self.plain.ready(), f"/{kind}") for kind in KINDS}
         self.callers |= {f"{kind} with retries": (self.retrying.ready(), f"/{kind}") for kind in KINDS}
-        if boot == 4:
-            groups = "blocking", "reactive"
-            interfaces = spring.start(
-                cluster, boot, "http-interfaces", caller | {f"regfast.aliases.{name}": GROUP for name in groups}
-            )
-            self.callers |= {f"{name} interface": (interfaces.ready(), f"/{name}") for name in groups}
+        groups = "blocking", "reactive"
+        interfaces = spring.start(
+            cluster, "http-interfaces", caller | {f"regfast.aliases.{name}": GROUP for name in groups}
+        )
+        self.callers |= {f"{name} interface": (interfaces.ready(), f"/{name}") for name in groups}
         for name, application in self.members.items():
             spring.await_member(self.registry, GROUP, name, application)
         self.keys = {name: spring.keys_of(self.registry, GROUP, name, 5) for name in self.members}
@@ -331,9 +328,8 @@ def an_outage_of_the_registries_fails_nothing(scene):
 
 
 @pytest.mark.data_dirs
-@spring.both_boots
-def test_clients_and_gateways(cluster, boot):
-    scene = Scene(cluster, boot)
+def test_clients_and_gateways(cluster):
+    scene = Scene(cluster)
     keys_reach_their_owners_directly(scene)
     other_requests_reach_all_members(scene)
     a_retry_stays_with_the_owner(scene)
@@ -348,17 +344,14 @@ def test_clients_and_gateways(cluster, boot):
     an_outage_of_the_registries_fails_nothing(scene)
 
 
-@spring.both_boots
-def test_a_named_grpc_channel(cluster, boot):
+def test_a_named_grpc_channel(cluster):
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases")
     settings = {"regfast.registries": registry.addr}
-    target = "spring.grpc.client." + ("channels.orderService.address" if boot == 3 else "channel.orderService.target")
-    members = {
-        name: spring.start(cluster, boot, "grpc-service", settings | {"regfast.member.id": name}) for name in "ab"
-    }
+    target = "spring.grpc.client.channel.orderService.target"
+    members = {name: spring.start(cluster, "grpc-service", settings | {"regfast.member.id": name}) for name in "ab"}
     caller = spring.start(
-        cluster, boot, "grpc-caller", settings | {"orders": "orderService", target: "regfast:///orders"}
+        cluster, "grpc-caller", settings | {"orders": "orderService", target: "regfast:///orders"}
     ).ready()
     for name, member in members.items():
         spring.await_member(registry, "orders", name, member)
@@ -371,18 +364,16 @@ def test_a_named_grpc_channel(cluster, boot):
 
 
 @pytest.mark.realtime
-@spring.both_boots
 @each_outage
-def test_grpc_recovers_from_a_long_outage(cluster, boot, outage):
+def test_grpc_recovers_from_a_long_outage(cluster, outage):
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases", host=cluster.host())
     here, there = cluster.host(), cluster.host()
     settings = {"regfast.registries": registry.addr}
     members = {
-        name: spring.start(cluster, boot, "grpc-service", settings | {"regfast.member.id": name}, host=there)
-        for name in "ab"
+        name: spring.start(cluster, "grpc-service", settings | {"regfast.member.id": name}, host=there) for name in "ab"
     }
-    caller = spring.start(cluster, boot, "grpc-caller", settings, host=here).ready()
+    caller = spring.start(cluster, "grpc-caller", settings, host=here).ready()
     for name, member in members.items():
         spring.await_member(registry, "orders", name, member)
     keys = keys_by_owner(registry, "orders", members)
@@ -398,18 +389,16 @@ def test_grpc_recovers_from_a_long_outage(cluster, boot, outage):
     check_recovery(here, there, outage, members, reaches)
 
 
-@spring.both_boots
-def test_fixed_instances_and_a_service_that_is_newer_than_the_gateway(cluster, boot):
+def test_fixed_instances_and_a_service_that_is_newer_than_the_gateway(cluster):
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases")
     port = cluster.reserve_port()
     settings = {"regfast.registries": registry.addr}
     fixed = spring.start(
-        cluster, boot, "counter", settings | {"server.port": port, "spring.cloud.discovery.enabled": "false"}
+        cluster, "counter", settings | {"server.port": port, "spring.cloud.discovery.enabled": "false"}
     )
     gateway = spring.start(
         cluster,
-        boot,
         "gateway-webflux",
         settings
         | {
@@ -432,9 +421,8 @@ def test_fixed_instances_and_a_service_that_is_newer_than_the_gateway(cluster, b
     until(lambda: gateway.request("GET", "/echo").status == 500, "a member replaces the fixed instance")
 
 
-@spring.both_boots
-def test_an_application_that_is_built_with_aot_registers_and_routes(cluster, boot):
-    path = os.pathsep.join(spring.class_path(cluster.build, boot, "clients"))
+def test_an_application_that_is_built_with_aot_registers_and_routes(cluster):
+    path = os.pathsep.join(spring.class_path(cluster.build, "clients"))
     sources, classes = cluster.dir / "sources", cluster.dir / "classes"
     settings = {
         "spring.cloud.refresh.enabled": "false",
@@ -470,10 +458,9 @@ def test_an_application_that_is_built_with_aot_registers_and_routes(cluster, boo
     )
     registry = cluster.registry("-allow-leases")
     own = {"regfast.registries": registry.addr, "regfast.member.id": "a"}
-    member = spring.start(cluster, boot, "counter", own)
+    member = spring.start(cluster, "counter", own)
     caller = spring.start(
         cluster,
-        boot,
         "clients",
         settings | own,
         lambda jars: [str(classes), *jars],
@@ -489,8 +476,7 @@ def test_an_application_that_is_built_with_aot_registers_and_routes(cluster, boo
 
 @pytest.mark.data_dirs
 @pytest.mark.serial
-@spring.both_boots
-def test_a_refusal_closes_no_connection_that_the_gateway_has_reused(cluster, boot):
+def test_a_refusal_closes_no_connection_that_the_gateway_has_reused(cluster):
     """The race needs an event loop that is preempted within a response, and a small pool reuses its connection at once.
 
     The callers keep their connections, because Spring's own filter has the same race when a caller disconnects
@@ -500,11 +486,11 @@ def test_a_refusal_closes_no_connection_that_the_gateway_has_reused(cluster, boo
     registry = cluster.registry("-allow-leases")
     relay = Relay(cluster, registry)
     member = {"regfast.registries": registry.addr, "regfast.member.group": GROUP}
-    members = {name: spring.start(cluster, boot, "counter", member | {"regfast.member.id": name}) for name in "ab"}
+    members = {name: spring.start(cluster, "counter", member | {"regfast.member.id": name}) for name in "ab"}
     caller = {"regfast.registries": relay.addr, "regfast.discovery": "false", "regfast.aliases.counter": GROUP}
     prefix = "spring.cloud.gateway.server.webflux.httpclient.pool"
     small_pool = {f"{prefix}.type": "fixed", f"{prefix}.max-connections": 3}
-    gateway = spring.start(cluster, boot, "gateway-webflux", caller | small_pool).ready()
+    gateway = spring.start(cluster, "gateway-webflux", caller | small_pool).ready()
     for name, application in members.items():
         spring.await_member(registry, GROUP, name, application)
     [key] = spring.keys_of(registry, GROUP, "a", 1)

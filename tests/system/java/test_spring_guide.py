@@ -15,6 +15,10 @@ pytestmark = spring.MARKS
 
 EXAMPLES = TOP / "client/java/examples"
 STARTER = "regfast-spring-boot-starter"
+BOM_3 = """<dependencyManagement><dependencies><dependency>
+  <groupId>org.springframework.cloud</groupId><artifactId>spring-cloud-dependencies</artifactId>
+  <version>2025.0.0</version><type>pom</type><scope>import</scope>
+</dependency></dependencies></dependencyManagement>"""
 
 
 def words(text):
@@ -123,20 +127,24 @@ def test_the_new_application_builds_outside_this_project(cluster):
 
     pom = project / "pom.xml"
     pom.write_text(re.sub(r"(?s)<dependencyManagement>.*</dependencyManagement>", "", pom.read_text()))
-    without_bom = build_and_start()
-    assert without_bom.wait(spring.START_S) == 1 and "Import the BOM" in without_bom.output()
+    spring.await_member(registry, "orders", "a", build_and_start()).stop()
+
+    pom.write_text(
+        pom.read_text().replace("<version>4.2.0<", "<version>3.5.16<").replace("</project>", BOM_3 + "</project>")
+    )
+    on_boot_3 = build_and_start()
+    assert on_boot_3.wait(spring.START_S) == 1 and "needs Spring Boot 4" in on_boot_3.output()
 
 
 class Migration:
     """Two instances of the service, and their caller. The stages are 0 for Eureka alone, and the steps of the guide."""
 
-    def __init__(self, cluster, boot):
-        self.cluster, self.boot = cluster, boot
+    def __init__(self, cluster):
+        self.cluster = cluster
         spring.built(cluster.build)
         self.registry = cluster.registry("-allow-leases")
         self.eureka = spring.start(
             cluster,
-            4,
             "eureka-server",
             {
                 "eureka.server.response-cache-update-interval-ms": 500,
@@ -163,12 +171,12 @@ class Migration:
             }
 
         def jars(own):
-            eureka = spring.class_path(self.cluster.build, self.boot, "eureka-client")[1:] if stage < 3 else []
+            eureka = spring.class_path(self.cluster.build, "eureka-client")[1:] if stage < 3 else []
             return list(
                 dict.fromkeys(jar for jar in own + eureka if stage > 0 or not Path(jar).name.startswith("regfast"))
             )
 
-        application = spring.start(self.cluster, self.boot, example, settings, jars)
+        application = spring.start(self.cluster, example, settings, jars)
         application.instance = name
         return application
 
@@ -206,10 +214,9 @@ def await_only(load, services):
     )
 
 
-@spring.both_boots
-def test_from_eureka_to_regfast(cluster, boot):
+def test_from_eureka_to_regfast(cluster):
     need("curl")
-    migration = Migration(cluster, boot)
+    migration = Migration(cluster)
     registry = migration.registry
     services = migration.services(0)
     with spring.Load(migration.caller(0), lambda _: ("/search", None), per_second=30) as load:

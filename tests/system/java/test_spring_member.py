@@ -17,19 +17,17 @@ from harness.java import JVM, ROOT
 pytestmark = spring.MARKS
 
 
-def start_counter(cluster, boot, registry, name, settings=None):
+def start_counter(cluster, registry, name, settings=None):
     defaults = {"regfast.registries": registry.addr, "regfast.member.id": name}
-    return spring.start(cluster, boot, "counter", defaults | (settings or {}))
+    return spring.start(cluster, "counter", defaults | (settings or {}))
 
 
-@spring.both_boots
-def test_health_ownership_and_the_end(cluster, boot):
+def test_health_ownership_and_the_end(cluster):
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases")
     disk = cluster.dir / "disk"  # Actuator's indicator for disk space is DOWN while this is missing
     member = start_counter(
         cluster,
-        boot,
         registry,
         "a",
         {
@@ -91,8 +89,7 @@ def test_health_ownership_and_the_end(cluster, boot):
     assert member.output().count("is unhealthy") == warnings
 
 
-@spring.both_boots
-def test_child_contexts_and_late_registries(cluster, boot):
+def test_child_contexts_and_late_registries(cluster):
     """Actuator on a port of its own has a child context. The application serves HTTPS, and starts while no registry runs."""
     spring.built(cluster.build)
     port, registry = cluster.reserve_port(), cluster.registry("-allow-leases")
@@ -100,7 +97,6 @@ def test_child_contexts_and_late_registries(cluster, boot):
     secure = cluster.secure()
     member = spring.start(
         cluster,
-        boot,
         "counter",
         {
             "regfast.registries": registry.addr,
@@ -123,16 +119,15 @@ def test_child_contexts_and_late_registries(cluster, boot):
     assert member.output().count("Draining") == 1 and set(registry.states("counter").values()) == {"left"}
 
 
-@spring.both_boots
-def test_the_exclusive_handover_loses_no_write(cluster, boot):
+def test_the_exclusive_handover_loses_no_write(cluster):
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases")
 
     def start(name):
-        member = start_counter(cluster, boot, registry, name, {"spring.profiles.active": "exclusive"})
+        member = start_counter(cluster, registry, name, {"spring.profiles.active": "exclusive"})
         return spring.await_member(registry, "counter", name, member)
 
-    gateway = spring.start(cluster, boot, "gateway-webflux", {"regfast.registries": registry.addr})
+    gateway = spring.start(cluster, "gateway-webflux", {"regfast.registries": registry.addr})
     first = start("a")
     until(lambda: gateway.ready().request("GET", "/echo", "any").status == 200, "the group is bootstrapped")
     with spring.Load(
@@ -162,8 +157,7 @@ def test_the_exclusive_handover_loses_no_write(cluster, boot):
     assert second.metric("regfast.handover.events", "event:timer_failed") == 0
 
 
-@spring.both_boots
-def test_only_the_readiness_probe_fails_until_a_member_has_its_keys(cluster, boot):
+def test_only_the_readiness_probe_fails_until_a_member_has_its_keys(cluster):
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases")
     settings = {
@@ -176,10 +170,10 @@ def test_only_the_readiness_probe_fails_until_a_member_has_its_keys(cluster, boo
         paths = "/actuator/health/readiness", "/readyz", "/actuator/health/liveness", "/actuator/health"
         return [member.request("GET", path).status for path in paths]
 
-    first = start_counter(cluster, boot, registry, "a", settings).ready()
+    first = start_counter(cluster, registry, "a", settings).ready()
     until(lambda: statuses(first) == [200] * 4, "the first member is ready")
     canary = start_counter(
-        cluster, boot, registry, "b", settings | {"handover.secret": "the secret of another group"}
+        cluster, registry, "b", settings | {"handover.secret": "the secret of another group"}
     ).ready()
     canary.wait_for("has a problem: denied: ")
     assert statuses(canary) == [503, 503, 200, 200]
@@ -187,12 +181,10 @@ def test_only_the_readiness_probe_fails_until_a_member_has_its_keys(cluster, boo
     assert canary.metric("regfast.handover.events", "event:message_failed") > 0
 
 
-@spring.both_boots
-def test_unfinished_messages_are_evicted_or_expire_and_keep_no_thread_of_the_server(cluster, boot):
+def test_unfinished_messages_are_evicted_or_expire_and_keep_no_thread_of_the_server(cluster):
     spring.built(cluster.build)
     member = start_counter(
         cluster,
-        boot,
         cluster.registry("-allow-leases"),
         "a",
         {
@@ -216,24 +208,22 @@ def test_unfinished_messages_are_evicted_or_expire_and_keep_no_thread_of_the_ser
     assert all(connection.makefile("rb").read().endswith(b"retry") for connection in connections)
 
 
-@spring.both_boots
-def test_the_example_moves_its_state_in_its_own_test(build, boot):
+def test_the_example_moves_its_state_in_its_own_test(build):
     run(
         *JVM,
         "-cp",
-        ":".join(spring.class_path(build, boot, "counter")),
+        ":".join(spring.class_path(build, "counter")),
         ROOT / "examples/counter/src/test/java/example/MoveTest.java",
         env={"REGFAST_TEST_REGISTRY": build.registry},
         timeout=2 * spring.START_S,
     )
 
 
-@spring.both_boots
-def test_a_large_message_may_take_longer_than_the_limit(cluster, boot):
+def test_a_large_message_may_take_longer_than_the_limit(cluster):
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases")
     member = start_counter(
-        cluster, boot, registry, "a", {"spring.profiles.active": "exclusive", "handover.secret": SECRET}
+        cluster, registry, "a", {"spring.profiles.active": "exclusive", "handover.secret": SECRET}
     ).ready()
     until(lambda: member.request("POST", "/count", "key").status == 200, "the group is bootstrapped")
     entries = [(b"key", bytes(1 << 20))] * 24
@@ -256,12 +246,10 @@ def test_a_large_message_may_take_longer_than_the_limit(cluster, boot):
     assert send(addr, chunks()) == "ok"
 
 
-@spring.both_boots
-def test_the_filter_guards_the_path_the_size_of_keys_and_the_header_of_refusals(cluster, boot):
+def test_the_filter_guards_the_path_the_size_of_keys_and_the_header_of_refusals(cluster):
     spring.built(cluster.build)
     member = start_counter(
         cluster,
-        boot,
         cluster.registry("-allow-leases"),
         "a",
         {
@@ -278,8 +266,7 @@ def test_the_filter_guards_the_path_the_size_of_keys_and_the_header_of_refusals(
     assert (relayed.status, relayed.getheader("Regfast-Misdirected")) == (421, None)
 
 
-@spring.both_boots
-def test_bad_properties_fail_the_startup(cluster, boot):
+def test_bad_properties_fail_the_startup(cluster):
     spring.built(cluster.build)
     registry = cluster.registry()  # which allows no leases
     cases = [
@@ -293,22 +280,20 @@ def test_bad_properties_fail_the_startup(cluster, boot):
         ({}, "Cannot register 'a' in the group 'counter'"),
     ]
     for settings, message in cases:
-        application = start_counter(cluster, boot, registry, "a", settings)
+        application = start_counter(cluster, registry, "a", settings)
         assert application.wait(spring.START_S) == 1
         assert message in application.output(), settings
 
 
-@spring.both_boots
-def test_the_exclusive_handover_fails_the_startup_of_webflux(cluster, boot):
-    reactive = spring.class_path(cluster.build, boot, "clients")[1:]
+def test_the_exclusive_handover_fails_the_startup_of_webflux(cluster):
+    reactive = spring.class_path(cluster.build, "clients")[1:]
     settings = {"spring.profiles.active": "exclusive", "spring.main.web-application-type": "reactive"}
-    application = spring.start(cluster, boot, "counter", settings, lambda own: list(dict.fromkeys(own + reactive)))
+    application = spring.start(cluster, "counter", settings, lambda own: list(dict.fromkeys(own + reactive)))
     assert application.wait(spring.START_S) == 1
     assert "The exclusive handover needs a servlet application" in application.output()
 
 
-@spring.both_boots
-def test_a_host_with_a_preferred_network_and_a_name_that_does_not_resolve(cluster, boot):
+def test_a_host_with_a_preferred_network_and_a_name_that_does_not_resolve(cluster):
     spring.built(cluster.build)
     host = cluster.host()
     registry = cluster.registry("-allow-leases", host=host)
@@ -320,20 +305,17 @@ def test_a_host_with_a_preferred_network_and_a_name_that_does_not_resolve(cluste
         "server.port": 8080,
         "spring.cloud.inetutils.preferred-networks": "198.51.",
     }
-    member = spring.start(
-        cluster, boot, "service", settings, jvm=(*spring.JVM, f"-Djdk.net.hosts.file={hosts}"), host=host
-    )
+    member = spring.start(cluster, "service", settings, jvm=(*spring.JVM, f"-Djdk.net.hosts.file={hosts}"), host=host)
     name = f"{socket.gethostname()}-8080"
     spring.await_member(registry, "orders", name, member)
     assert registry.members("orders")[name]["addr"] == "198.51.100.1:8080"
 
 
-@spring.both_boots
-def test_a_server_on_loopback_is_not_advertised_to_other_hosts(cluster, boot):
+def test_a_server_on_loopback_is_not_advertised_to_other_hosts(cluster):
     spring.built(cluster.build)
     host = cluster.host()
     registry = cluster.registry("-allow-leases", host=host)
     settings = {"regfast.registries": registry.addr, "server.port": 8080, "server.address": "127.0.0.1"}
-    member = spring.start(cluster, boot, "service", settings, host=host)
+    member = spring.start(cluster, "service", settings, host=host)
     member.wait_for(f"let it listen at {host.ip}:8080, or set the member's address to 127.0.0.1:8080", spring.START_S)
     assert [each["addr"] for each in until(lambda: registry.members("orders")).values()] == [f"{host.ip}:8080"]

@@ -11,9 +11,8 @@ CALLS = 20_000
 NAMES = [f"orders-{number}" for number in range(1, 6)]
 
 
-@spring.both_boots
 @pytest.mark.parametrize("prefix", ["", "grpc-"], ids=["RestClient", "gRPC"])
-def test_a_rolling_restart(cluster, boot, prefix):
+def test_a_rolling_restart(cluster, prefix):
     spring.built(cluster.build)
     secure = cluster.secure()
     secure.add("orders", "register:orders", "read:orders")
@@ -23,7 +22,7 @@ def test_a_rolling_restart(cluster, boot, prefix):
 
     def start(name, port=0):
         own = {"regfast.member.id": name, "server.port": port, "spring.grpc.server.port": port}
-        return spring.start(cluster, boot, f"{prefix}service", settings | own, env=secure.variables("orders"))
+        return spring.start(cluster, f"{prefix}service", settings | own, env=secure.variables("orders"))
 
     def joined(name, member):
         for registry in registries:
@@ -57,7 +56,7 @@ def test_a_rolling_restart(cluster, boot, prefix):
             until(lambda: caller.request("POST", f"/carts/{key}").text == expected, f"the owner of {key} answers")
 
     members = {name: start(name, cluster.reserve_port() if name == NAMES[0] else 0) for name in NAMES}
-    caller = spring.start(cluster, boot, f"{prefix}caller", settings, env=secure.variables("shop")).ready()
+    caller = spring.start(cluster, f"{prefix}caller", settings, env=secure.variables("shop")).ready()
     members = {name: joined(name, member) for name, member in members.items()}
     assert_owners_answer()
 

@@ -25,7 +25,7 @@ KEYS = [f"key-{number}" for number in range(10)]
 class Member:
     """Runs the example below a context path and a servlet path. With a certificate it serves HTTPS, and demands one too."""
 
-    def __init__(self, cluster, boot, registry, name, paths=("", ""), certificate=None, settings=None, **options):
+    def __init__(self, cluster, registry, name, paths=("", ""), certificate=None, settings=None, **options):
         self.cluster, self.registry, self.name, self.prefix, self.tls = cluster, registry, name, "".join(paths), None
         own = {
             "regfast.registries": registry.addr,
@@ -47,7 +47,7 @@ class Member:
             self.tls = ssl.create_default_context(cafile=certificate.cert)
             self.tls.load_cert_chain(certificate.cert, certificate.key)
             self.tls.check_hostname = False
-        self.process = spring.start(cluster, boot, GROUP, own | (settings or {}), stdin=subprocess.PIPE, **options)
+        self.process = spring.start(cluster, GROUP, own | (settings or {}), stdin=subprocess.PIPE, **options)
 
     def joined(self):
         spring.await_member(self.registry, GROUP, self.name, self.process)
@@ -112,14 +112,12 @@ def bad_requests_are_not_admitted(member):
 
 
 @pytest.mark.data_dirs
-@spring.both_boots
-def test_a_key_moves_only_after_its_work_has_ended(cluster, boot):
+def test_a_key_moves_only_after_its_work_has_ended(cluster):
     spring.built(cluster.build)
     registry = cluster.registry("-allow-leases")
-    a = Member(cluster, boot, registry, "a")
+    a = Member(cluster, registry, "a")
     b = Member(
         cluster,
-        boot,
         registry,
         "b",
         ("", "/api"),
@@ -166,14 +164,13 @@ def test_a_key_moves_only_after_its_work_has_ended(cluster, boot):
     assert [a.request("POST", "/write", "key", headers=headers).status for headers in ({}, LOGIN)] == [401, 421]
 
 
-@spring.both_boots
-def test_state_follows_the_registration_over_https_and_below_paths(cluster, boot):
+def test_state_follows_the_registration_over_https_and_below_paths(cluster):
     spring.built(cluster.build)
     registry, certificate = cluster.registry("-allow-leases"), Certificate(cluster, "shared")
     other, trusted = Certificate(cluster, "other", host=GROUP), cluster.dir / "trusted.pem"
     trusted.write_text(certificate.pem + other.pem)
-    a = Member(cluster, boot, registry, "a", ("/shop", "/api"), certificate, {"server.ssl.trust-certificate": trusted})
-    b = Member(cluster, boot, registry, "b", ("/app", ""), certificate)
+    a = Member(cluster, registry, "a", ("/shop", "/api"), certificate, {"server.ssl.trust-certificate": trusted})
+    b = Member(cluster, registry, "b", ("/app", ""), certificate)
     members, total = {"a": a.joined(), "b": b.joined()}, 0
     listed = registry.members(GROUP)["a"]
     assert listed["meta"]["color"] == "blue"
@@ -207,21 +204,19 @@ def test_state_follows_the_registration_over_https_and_below_paths(cluster, boot
     write_in_ring("a")
 
     # The member accepts this certificate, but its holder does not trust the member's.
-    untrusting = Member(cluster, boot, registry, "c", certificate=other)
+    untrusting = Member(cluster, registry, "c", certificate=other)
     untrusting.process.ready().wait_for("has a problem: unreachable")
     write_in_ring("a")
 
 
-@spring.both_boots
-def test_jetty_hands_over_the_keys_of_canceled_requests(cluster, boot):
-    jetty = spring.class_path(cluster.build, boot, "jetty")[1:]
+def test_jetty_hands_over_the_keys_of_canceled_requests(cluster):
+    jetty = spring.class_path(cluster.build, "jetty")[1:]
     without_tomcat = spring.without(("tomcat-embed-core", "tomcat-embed-websocket", "spring-boot-tomcat"))
     registry = cluster.registry("-allow-leases")
     settings = {"spring.cloud.service-registry.enabled": "false"}
     a, b = (
         Member(
             cluster,
-            boot,
             registry,
             name,
             ("/app", ""),

@@ -18,8 +18,8 @@
       <artifactId>spring-boot-starter-web</artifactId>
     </dependency>
     <dependency>
-      <groupId>${grpc.group}</groupId>
-      <artifactId>${grpc.client}</artifactId>
+      <groupId>org.springframework.boot</groupId>
+      <artifactId>spring-boot-starter-grpc-client</artifactId>
     </dependency>
     <dependency>
       <groupId>io.grpc</groupId>

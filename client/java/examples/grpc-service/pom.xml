@@ -14,8 +14,8 @@
 
   <dependencies>
     <dependency>
-      <groupId>${grpc.group}</groupId>
-      <artifactId>${grpc.server}</artifactId>
+      <groupId>org.springframework.boot</groupId>
+      <artifactId>spring-boot-starter-grpc-server</artifactId>
     </dependency>
     <dependency>
       <groupId>io.grpc</groupId>

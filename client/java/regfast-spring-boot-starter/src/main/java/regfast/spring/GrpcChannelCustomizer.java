@@ -24,9 +24,9 @@ record GrpcChannelCustomizer<T extends ManagedChannelBuilder<T>>(
         if (name.contains(":")) {
             return name;
         }
-        String target = channel("channel", name).target(); // Boot 4
+        String target = channel("channel", name).target();
         if (target == null) {
-            target = channel("channels", name).address(); // Spring gRPC 0.12
+            target = channel("channels", name).address(); // Boot 4.0
         }
         if (target == null && name.equals("default")) {
             target = environment.getProperty("spring.grpc.client.default-channel.address");

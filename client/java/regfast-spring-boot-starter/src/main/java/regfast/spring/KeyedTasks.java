@@ -15,8 +15,7 @@ import regfast.Admission;
 
 /**
  * Lets the tasks of Spring's executors keep the key of the request that has submitted them. A
- * TaskDecorator bean would miss the application's own executors, and in Boot 3 it would turn off
- * the application's decorator.
+ * TaskDecorator bean would miss the application's own executors.
  */
 final class KeyedTasks implements BeanPostProcessor {
     @Override

@@ -5,18 +5,19 @@ import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
 import java.util.LinkedHashSet;
-import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.stream.Collectors;
+import org.springframework.boot.health.actuate.endpoint.HealthEndpointGroup;
+import org.springframework.boot.health.actuate.endpoint.HealthEndpointGroups;
+import org.springframework.boot.health.contributor.Health;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 import regfast.Registration;
 
 /**
- * The health indicator for the readiness of an exclusive member, independent of the version of
- * Spring Boot. Only the health group "readiness" has it. The member's own check never sees it,
- * because a member must be healthy to become ready.
+ * The health indicator for the readiness of an exclusive member. Only the health group "readiness"
+ * has it. The member's own check never sees it, because a member must be healthy to become ready.
  */
 final class Readiness {
     private static final String INDICATOR = "regfastReadiness";
@@ -25,9 +26,9 @@ final class Readiness {
     private Readiness() {}
 
     /** The bean may be null. */
-    static RegfastHealth of(RegfastMember bean) {
+    static Health of(RegfastMember bean) {
         if (bean == null || bean.isStandalone() || IS_OWN_CHECK.get()) {
-            return new RegfastHealth("UNKNOWN", Map.of());
+            return Health.unknown().build();
         }
         Optional<Registration> member = bean.registration();
         Optional<String> error =
@@ -35,9 +36,9 @@ final class Readiness {
                         ? Optional.of("the member has not registered yet")
                         : member.get().readinessError().map(Throwable::getMessage);
         if (error.isEmpty()) {
-            return new RegfastHealth("UP", Map.of());
+            return Health.up().build();
         }
-        return new RegfastHealth("OUT_OF_SERVICE", Map.of("error", error.get()));
+        return Health.outOfService().withDetail("error", error.get()).build();
     }
 
     /** Runs the member's own check, which may follow the group "readiness". */
@@ -53,15 +54,13 @@ final class Readiness {
     /**
      * Wraps Actuator's health groups. A proxy keeps their further interfaces, by which Spring
      * Security finds the paths of the probes.
-     *
-     * @param readiness the one group that gets the indicator, or null
      */
-    static Object confine(Object groups, Class<?> groupType, Object readiness) {
-        return new Confinement(groups, groupType, readiness).proxy();
+    static HealthEndpointGroups confine(HealthEndpointGroups groups) {
+        return (HealthEndpointGroups) new Confinement(groups, groups.get("readiness")).proxy();
     }
 
     /** Stands for all groups, or for one of them. */
-    private record Confinement(Object target, Class<?> groupType, Object readiness)
+    private record Confinement(Object target, HealthEndpointGroup readiness)
             implements InvocationHandler {
         Object proxy() {
             return Proxy.newProxyInstance(
@@ -86,7 +85,9 @@ final class Readiness {
                         .map(this::wrap)
                         .collect(Collectors.toCollection(LinkedHashSet::new));
             }
-            return groupType.isInstance(result) ? confine(result, groupType, readiness) : result;
+            return result instanceof HealthEndpointGroup
+                    ? new Confinement(result, readiness).proxy()
+                    : result;
         }
     }
 }

@@ -3,6 +3,7 @@ package regfast.spring;
 
 import io.micrometer.core.instrument.binder.MeterBinder;
 import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.boot.SpringBootVersion;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
@@ -21,11 +22,8 @@ import regfast.Client;
 @AutoConfiguration(
         afterName = {
             "org.springframework.cloud.loadbalancer.config.LoadBalancerAutoConfiguration",
-            // These add the health group "readiness", in Boot 3 and in Boot 4.
-            "org.springframework.boot.actuate.autoconfigure.availability.AvailabilityProbesAutoConfiguration",
-            "org.springframework.boot.health.autoconfigure.actuate.endpoint.AvailabilityProbesAutoConfiguration",
-            // Its customizer of channels would otherwise replace our balancing policy.
-            "org.springframework.grpc.autoconfigure.client.GrpcClientAutoConfiguration"
+            // It adds the health group "readiness".
+            "org.springframework.boot.health.autoconfigure.actuate.endpoint.AvailabilityProbesAutoConfiguration"
         },
         beforeName = {
             "org.springframework.cloud.loadbalancer.config.BlockingLoadBalancerClientAutoConfiguration",
@@ -40,11 +38,18 @@ import regfast.Client;
     MemberConfiguration.class,
     ServletConfiguration.class,
     RoutingConfiguration.class,
-    Boot3HealthConfiguration.class,
-    Boot4HealthConfiguration.class
+    HealthConfiguration.class
 })
 public final class RegfastAutoConfiguration {
-    RegfastAutoConfiguration() {}
+    RegfastAutoConfiguration() {
+        // The member would otherwise run, but not follow the application's health.
+        if (SpringBootVersion.getVersion().startsWith("3.")) {
+            throw new IllegalStateException(
+                    "The regfast starter needs Spring Boot 4, but this is "
+                            + SpringBootVersion.getVersion()
+                            + ". Upgrade Spring Boot, or keep version 0.7.0 of the starter.");
+        }
+    }
 
     @Bean
     @ConditionalOnMissingBean

@@ -7,18 +7,23 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
-import java.util.function.Function;
+import org.springframework.boot.health.actuate.endpoint.CompositeHealthDescriptor;
+import org.springframework.boot.health.actuate.endpoint.HealthDescriptor;
+import org.springframework.boot.health.contributor.Health;
+import org.springframework.boot.health.contributor.Status;
 import regfast.ClusterState;
 import regfast.RegfastException;
 import regfast.Registration;
 
 /**
- * What a health indicator reports, independent of the version of Spring Boot. The status of the
- * indicator "regfast" is UP or UNKNOWN, and Spring ignores UNKNOWN when it combines indicators. So
- * an outage of the registries fails no probe, and the indicator cannot make the member unhealthy.
+ * What the health indicators report. The status of the indicator "regfast" is UP or UNKNOWN, and
+ * Spring ignores UNKNOWN when it combines indicators. So an outage of the registries fails no
+ * probe, and the indicator cannot make the member unhealthy.
  */
-record RegfastHealth(String status, Map<String, Object> details) {
-    static RegfastHealth of(Groups groups, RegfastMember bean) {
+final class RegfastHealth {
+    private RegfastHealth() {}
+
+    static Health of(Groups groups, RegfastMember bean) {
         boolean isUp = true;
         Map<String, Object> details = new LinkedHashMap<>();
         Optional<Registration> registration = bean == null ? Optional.empty() : bean.registration();
@@ -38,27 +43,30 @@ record RegfastHealth(String status, Map<String, Object> details) {
             isUp &= state == ClusterState.CURRENT;
         }
         details.put("groups", states);
-        return new RegfastHealth(isUp ? "UP" : "UNKNOWN", details);
+        return Health.status(isUp ? Status.UP : Status.UNKNOWN).withDetails(details).build();
     }
 
     /** Returns whether a status is one for which the health endpoint answers 503 by default. */
-    static boolean isFailing(String status) {
-        return status.equals("DOWN") || status.equals("OUT_OF_SERVICE");
+    private static boolean isFailing(HealthDescriptor health) {
+        return Set.of(Status.DOWN, Status.OUT_OF_SERVICE).contains(health.getStatus());
     }
 
     /** Names the failing indicators. It omits their details, which every caller could read. */
-    static <T> Optional<String> failure(
-            T health, Map<String, T> components, Function<T, String> status) {
-        if (!isFailing(status.apply(health))) {
+    static Optional<String> failure(HealthDescriptor health) {
+        if (!isFailing(health)) {
             return Optional.empty();
         }
+        Map<String, HealthDescriptor> components =
+                health instanceof CompositeHealthDescriptor composite
+                        ? composite.getComponents()
+                        : null;
         List<String> names =
                 components == null
                         ? List.of()
                         : components.keySet().stream()
-                                .filter(name -> isFailing(status.apply(components.get(name))))
+                                .filter(name -> isFailing(components.get(name)))
                                 .toList();
-        return Optional.of("health is " + status.apply(health) + " " + names);
+        return Optional.of("health is " + health.getStatus() + " " + names);
     }
 
     /** Fails the startup if the member is to follow a health group that does not exist. */

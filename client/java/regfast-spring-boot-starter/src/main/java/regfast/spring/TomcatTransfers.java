@@ -39,6 +39,7 @@ final class TomcatTransfers extends HttpServlet {
         }
     }
 
+    @SuppressWarnings("deprecation") // Only recent versions of Tomcat have addServletMapping.
     private void addBeside(Context application) {
         String path = prefix + "/.regfast";
         if (application.getParent().findChild(path) != null) {

@@ -108,7 +108,7 @@ class AdmittedRequestTest {
         GenericWebApplicationContext beans = new GenericWebApplicationContext();
         beans.registerBean(Routes.class, Routes::new);
         Tomcat.addServlet(context, "routes", new DispatcherServlet(beans)).setAsyncSupported(true);
-        context.addServletMappingDecoded("/", "routes");
+        context.addServletMapping("/", "routes");
 
         FilterDef filter = new FilterDef();
         filter.setFilterName("checking");
