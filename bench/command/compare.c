@@ -15,11 +15,11 @@
 constexpr int ARGUMENTS_MAX = 64;
 
 struct arguments {
-    char *texts[ARGUMENTS_MAX + 1];
+    const char *texts[ARGUMENTS_MAX + 1];
     size_t count;
 };
 
-/* The script uses the last value of a repeated name. The texts are not freed, as execv follows. */
+/* The script uses the last value of a repeated name. The texts are not freed, as execvp follows. */
 static void add_option(struct arguments *arguments, const char *name, const char *value)
 {
     if (value != nullptr) {
@@ -53,7 +53,7 @@ int rf_bench_command_compare(struct rf_bench_context *context)
     }
     rf_install_path("compare.py", script, sizeof(script));
     rf_install_path(BENCH_REGFAST, regfast, sizeof(regfast));
-    arguments = (struct arguments){{script, json_dumps(context->report, 0)}, 2};
+    arguments = (struct arguments){{"python3", "-B", script, json_dumps(context->report, 0)}, 4};
     for (size_t i = 0; i < context->table->count; i++) {
         const struct rf_option *option = &context->table->table[i];
         const char *given = rf_options_given_text(context->given, i);
@@ -62,9 +62,9 @@ int rf_bench_command_compare(struct rf_bench_context *context)
     add_option(&arguments, "registry", context->options.registry);
     add_option(&arguments, "regfast", regfast);
     add_cpus(&arguments, &context->options);
-    (void)execv(script, arguments.texts);
+    (void)execvp(arguments.texts[0], (char *const *)arguments.texts);
     (void)rf_error_set(&err, -errno,
-                       "%.140s: %s; compare needs /usr/bin/python3 (apt install python3)", script,
+                       "python3: %s; compare needs it in the PATH (apt install python3)",
                        rf_strerror(-errno));
     return rf_bench_fail(&err);
 }

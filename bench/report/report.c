@@ -162,7 +162,7 @@ static int spawn_with_input(const char *const argv[], int input, pid_t *ret_pid)
     if (error == 0) {
         error = posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
         if (error == 0) {
-            error = posix_spawn(ret_pid, argv[0], &actions, nullptr, (char *const *)argv, environ);
+            error = posix_spawnp(ret_pid, argv[0], &actions, nullptr, (char *const *)argv, environ);
         }
         (void)posix_spawn_file_actions_destroy(&actions);
     }
@@ -172,7 +172,7 @@ static int spawn_with_input(const char *const argv[], int input, pid_t *ret_pid)
 bool rf_bench_report_run(const char *script, const char *kind, const char *format, const char *plot,
                          const json_t *report)
 {
-    const char *const argv[] = {script, kind, format, plot, nullptr};
+    const char *const argv[] = {"python3", "-B", script, kind, format, plot, nullptr};
     const int input = memfd_create("report", MFD_CLOEXEC);
     const bool is_written = input >= 0 &&
                             (report == nullptr || json_dumpfd(report, input, 0) == 0) &&
@@ -185,8 +185,8 @@ bool rf_bench_report_run(const char *script, const char *kind, const char *forma
     }
     if (error != 0) {
         fprintf(stderr,
-                "regfast bench: %s: %s; reports need /usr/bin/python3 (apt install python3)\n",
-                script, rf_strerror(-error));
+                "regfast bench: python3: %s; reports need it in the PATH (apt install python3)\n",
+                rf_strerror(-error));
         return false;
     }
     int status = 0;

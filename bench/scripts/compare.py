@@ -1,4 +1,4 @@
-#!/usr/bin/python3 -B
+#!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
 """regfast bench compare: starts the servers, and runs regfast bench load against them in interleaved rounds.
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3 -B
+#!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
 """Prints the JSON report of a benchmark as tables or CSV, and plots it with gnuplot.
 

@@ -173,7 +173,7 @@ includes the latencies of the requests that were outstanding at its end.
 The benchmarks are one program, _libexec/regfast/bench_, beside the _bin_ that has *regfast*. A system may have it in a
 package of its own. *regfast bench* says if it is not installed.
 
-Two scripts beside it need _/usr/bin/python3_, version 3.9 or later. _compare.py_ is *compare*, and _report.py_ makes the
+Two scripts beside it need *python3* in the PATH, version 3.9 or later. _compare.py_ is *compare*, and _report.py_ makes the
 tables, CSV and plots. The other benchmarks run without Python if they have *-json* and no *-plot*.
 
 # EXIT STATUS

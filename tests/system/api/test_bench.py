@@ -71,7 +71,7 @@ def test_each_protocol_is_measured_beside_its_peer(cluster):
 
 @pytest.mark.parametrize("peer", ["valkey", "redis"])
 def test_valkey_takes_the_place_of_redis_if_it_is_installed(cluster, peer):
-    for program in {f"{peer}-server", "redis-server", "memcached"}:
+    for program in {f"{peer}-server", "redis-server", "memcached", "python3"}:
         need(program)
         (cluster.dir / program).symlink_to(shutil.which(program))
     run = compare(cluster, PATH=cluster.dir)
@@ -98,7 +98,8 @@ def test_tls_is_measured_beside_plaintext_and_nginx(cluster):
 
 
 def test_a_missing_peer_is_said_and_the_rest_is_measured(cluster):
-    run = compare(cluster, "-protocols", "grpc", "-registry-args", "--busy-poll=adaptive", PATH="/nowhere")
+    (cluster.dir / "python3").symlink_to(shutil.which("python3"))
+    run = compare(cluster, "-protocols", "grpc", "-registry-args", "--busy-poll=adaptive", PATH=cluster.dir)
     assert {(result["name"], result["server_busy_poll"]) for result in report_of(run)["results"]} == {
         ("registry-grpc", "adaptive")
     }

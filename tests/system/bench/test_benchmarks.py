@@ -340,8 +340,8 @@ def test_a_moved_installation_finds_its_programs(build, engines, tmp_path):
         2 * len(engines),
     )
 
-    (moved / "libexec/regfast/compare.py").write_text("#!/missing/python3\n")
-    refuses(1, "apt install python3", linked, "bench", "compare", "-json")
+    for benchmark in ("compare", "-json"), ("ring", "-quick"):
+        refuses(1, "apt install python3", linked, "bench", *benchmark, env={"PATH": "/nowhere"})
 
     shutil.rmtree(moved / "libexec")
     assert run(linked, "bench").stdout.endswith("\nThe benchmarks are not installed.\n")
@@ -676,6 +676,7 @@ def test_a_picture_that_cannot_be_written_is_an_error(build, bench, tmp_path):
 
 
 def test_missing_gnuplot_is_reported_before_the_measurement(build, tmp_path):
+    (tmp_path / "python3").symlink_to(sys.executable)
     refuses(
         1,
         "apt install gnuplot-nox",

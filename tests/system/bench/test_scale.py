@@ -67,7 +67,7 @@ def recorded(build, tmp_path):
 
 
 def test_missing_etcd_is_named_with_its_package(scale, data):
-    assert "-peers=false" in refuses(1, "etcd-server", *scale, env={"PATH": data})
+    assert "-peers=false" in refuses(1, "etcd-server", *scale, "-json", env={"PATH": data})
 
 
 def test_a_missing_directory_is_named(build, data):
