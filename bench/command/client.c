@@ -75,7 +75,7 @@ int rf_bench_command_client(struct rf_bench_context *context)
         {RF_BENCH_CALL_LOCAL_MATCH, 1, 1, load->warmup_ns, load->duration_ns},
     };
     const size_t count = RF_COUNTOF(rows);
-    json_t *results = json_array();
+    json_auto_t *results = json_array();
     struct rf_error err = {};
     int code = 0;
     for (size_t i = 0; code == 0 && i < count && !rf_bench_is_interrupted(); i++) {
@@ -88,12 +88,10 @@ int rf_bench_command_client(struct rf_bench_context *context)
         fputs("\r\033[K", load->progress);
     }
     if (code < 0) {
-        json_decref(results);
         return rf_bench_fail(&err);
     }
     if (json_array_size(results) == 0) {
-        json_decref(results);
         return RF_BENCH_INTERRUPTED;
     }
-    return rf_bench_print(context, "client", json_pack("{s:o}", "results", results));
+    return rf_bench_print(context, "client", json_pack("{s:O}", "results", results));
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/base/clock.h"
+#include "core/base/scope.h"
 #include "core/catalog/digest.h"
 #include "core/wire/wire.h"
 
@@ -77,11 +78,9 @@ static int send_snapshot(struct local_feed *feed, struct rf_error *err)
 
 static int build(struct local_feed *feed, struct rf_error *err)
 {
-    char (*ids)[ID_SIZE] = calloc(feed->members_count, sizeof(ids[0]));
-    struct rf_ring_member *members = calloc(feed->members_count, sizeof(members[0]));
+    RF_AUTO_FREE char (*ids)[ID_SIZE] = calloc(feed->members_count, sizeof(ids[0]));
+    RF_AUTO_FREE struct rf_ring_member *members = calloc(feed->members_count, sizeof(members[0]));
     if (ids == nullptr || members == nullptr) {
-        free(members);
-        free(ids);
         return rf_error_set(err, -ENOMEM, "%u members: out of memory", feed->members_count);
     }
     for (uint32_t i = 0; i < feed->members_count; i++) {
@@ -92,10 +91,7 @@ static int build(struct local_feed *feed, struct rf_error *err)
             (struct rf_ring_member){.id = ids[i], .replicas = rf_v2_points_count(feed->replicas)};
         feed->digest += rf_digest_member(&member);
     }
-    const int code = rf_ring_build(RF_PLACEMENT_V2, members, feed->members_count, &feed->ring, err);
-    free(members);
-    free(ids);
-    return code;
+    return rf_ring_build(RF_PLACEMENT_V2, members, feed->members_count, &feed->ring, err);
 }
 
 int local_feed_init(struct local_feed *feed, uint32_t members_count, uint32_t replicas,

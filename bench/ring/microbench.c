@@ -50,7 +50,7 @@ int rf_bench_micro_run(const struct rf_bench_micro *bench, bool is_quick, json_t
     (void)mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD);
     (void)mallopt(M_TRIM_THRESHOLD, MMAP_THRESHOLD);
 #endif
-    json_t *array = json_array();
+    json_auto_t *array = json_array();
     const size_t sets_count = is_quick ? bench->quick_sets_count : bench->sets_count;
     int code = 0;
     for (size_t set = 0; code == 0 && set < sets_count; set++) {
@@ -60,6 +60,5 @@ int rf_bench_micro_run(const struct rf_bench_micro *bench, bool is_quick, json_t
         *ret_fields = json_pack("{s:s, s:O}", "form", rf_ring_form_name(rf_ring_form_best()),
                                 "results", array);
     }
-    json_decref(array);
     return code;
 }

@@ -12,6 +12,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/grow.h"
+#include "core/base/scope.h"
 #include "core/base/text.h"
 #include "core/catalog/private.h"
 #include "core/ring/arcs.h"
@@ -173,17 +174,20 @@ static bool compare_members(struct update *update, const struct rf_tree *before)
 static bool count_all(struct update *update)
 {
     const size_t count = rf_tree_count(update->in_ring);
-    struct rf_weighted_member *members = calloc(count + 1, sizeof(members[0]));
-    uint32_t *points = calloc(count + 1, sizeof(points[0]));
-    bool is_ok = members != nullptr && points != nullptr;
+    RF_AUTO_FREE struct rf_weighted_member *members = calloc(count + 1, sizeof(members[0]));
+    RF_AUTO_FREE uint32_t *points = calloc(count + 1, sizeof(points[0]));
+    if (members == nullptr || points == nullptr) {
+        return false;
+    }
     struct rf_tree_cursor cursor = rf_tree_select(update->in_ring, rf_slice("", 0), 0);
-    for (size_t i = 0; is_ok && i < count; i++) {
+    for (size_t i = 0; i < count; i++) {
         members[i] = weighted(rf_tree_next(&cursor));
     }
-    is_ok = is_ok && rf_placement_spec_count_points(update->group->spec, members, count, points,
-                                                    nullptr) == 0;
+    if (rf_placement_spec_count_points(update->group->spec, members, count, points, nullptr) != 0) {
+        return false;
+    }
     cursor = rf_tree_select(update->in_ring, rf_slice("", 0), 0);
-    for (size_t i = 0; is_ok && i < count; i++) {
+    for (size_t i = 0; i < count; i++) {
         struct edit edit = {.member = rf_tree_next(&cursor), .points = points[i]};
         edit.value = update->old != nullptr ? (uint32_t)cursor.value : NO_SLOT;
         const size_t slot = edit.value - 1;
@@ -191,12 +195,12 @@ static bool count_all(struct update *update)
             (edit.value != NO_SLOT &&
              update->old->slots[slot / RF_GROUP_PAGE_SLOTS][slot % RF_GROUP_PAGE_SLOTS] !=
                  edit.member)) {
-            is_ok = add_edit(update, edit);
+            if (!add_edit(update, edit)) {
+                return false;
+            }
         }
     }
-    free(members);
-    free(points);
-    return is_ok;
+    return true;
 }
 
 /* ---- the ring ---- */
@@ -268,10 +272,9 @@ static int change_ring(const struct update *update, const struct rf_ring_member 
 static int make_ring(struct update *update, struct rf_shared_ring **ret_shared)
 {
     const size_t count = update->edits_count + 1;
-    struct rf_ring_member *added = calloc(count, sizeof(added[0]));
+    RF_AUTO_FREE struct rf_ring_member *added = calloc(count, sizeof(added[0]));
     update->removed_slots = calloc(2 * count, sizeof(uint16_t));
     if (added == nullptr || update->removed_slots == nullptr) {
-        free(added);
         return -ENOMEM;
     }
     uint16_t *slots = update->removed_slots + count;
@@ -281,7 +284,6 @@ static int make_ring(struct update *update, struct rf_shared_ring **ret_shared)
             update->edits[i].value = *slots++ + 1U;
         }
     }
-    free(added);
     return code;
 }
 

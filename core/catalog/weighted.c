@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "core/base/scope.h"
 #include "core/ring/arcs.h"
 
 int rf_weighted_ring_init(struct rf_placement_spec spec, const struct rf_weighted_member *members,
@@ -94,10 +95,10 @@ size_t rf_ring_candidates_select(const struct rf_ring_candidate *candidates, siz
 int rf_group_next_members(const struct rf_group *group, struct rf_weighted_member **ret_members,
                           size_t *ret_count)
 {
-    struct rf_ring_candidate *candidates = calloc(group->members_count, sizeof(candidates[0]));
+    RF_AUTO_FREE struct rf_ring_candidate *candidates =
+        calloc(group->members_count, sizeof(candidates[0]));
     struct rf_weighted_member *members = calloc(group->members_count, sizeof(members[0]));
     if (candidates == nullptr || members == nullptr) {
-        free(candidates);
         free(members);
         return -ENOMEM;
     }
@@ -117,6 +118,5 @@ int rf_group_next_members(const struct rf_group *group, struct rf_weighted_membe
     }
     *ret_count = rf_ring_candidates_select(candidates, count, members);
     *ret_members = members;
-    free(candidates);
     return 0;
 }

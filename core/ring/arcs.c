@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/base/scope.h"
 #include "core/ring/line.h"
 #include "core/ring/points.h"
 #include "core/ring/scan.h"
@@ -128,11 +129,13 @@ static uint16_t *sort_slots(const struct rf_ring *ring)
 static bool map_slots(const struct rf_ring *before, const struct rf_ring *after,
                       uint16_t *ret_slots)
 {
-    uint16_t *old_slots = sort_slots(before);
-    uint16_t *new_slots = sort_slots(after);
-    bool has_memory = old_slots != nullptr && new_slots != nullptr;
+    RF_AUTO_FREE uint16_t *old_slots = sort_slots(before);
+    RF_AUTO_FREE uint16_t *new_slots = sort_slots(after);
+    if (old_slots == nullptr || new_slots == nullptr) {
+        return false;
+    }
     size_t old_at = 0;
-    for (size_t i = 0; has_memory && i < after->members_count; i++) {
+    for (size_t i = 0; i < after->members_count; i++) {
         const char *id = rf_ring_member(after, new_slots[i])->id;
         int order = 1;
         while (old_at < before->members_count &&
@@ -141,9 +144,7 @@ static bool map_slots(const struct rf_ring *before, const struct rf_ring *after,
         }
         ret_slots[new_slots[i]] = order == 0 ? old_slots[old_at] : (uint16_t)RF_RING_NO_SLOT;
     }
-    free(old_slots);
-    free(new_slots);
-    return has_memory;
+    return true;
 }
 
 /* ---- walking ---- */

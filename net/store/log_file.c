@@ -18,6 +18,7 @@
 #include "core/base/clock.h"
 #include "core/base/grow.h"
 #include "core/base/heap.h"
+#include "core/base/scope.h"
 #include "core/base/thread.h"
 #include "core/encoding/bytes.h"
 #include "core/encoding/crc32.h"
@@ -143,7 +144,7 @@ static int load_single_message(const struct rf_log_file_config *config, FILE *in
     if (status.st_size > INT32_MAX || fread(crc, sizeof(crc), 1, in) != 1) { /* protobuf's limit */
         return RF_EMALFORMED;
     }
-    uint8_t *bytes = malloc((size_t)status.st_size);
+    RF_AUTO_FREE uint8_t *bytes = malloc((size_t)status.st_size);
     if (bytes == nullptr) {
         return -ENOMEM;
     }
@@ -151,7 +152,6 @@ static int load_single_message(const struct rf_log_file_config *config, FILE *in
     const int code = rf_load_le32(crc) == rf_crc32(message.data, message.size)
                          ? unpack(config->first_type, message, config->load_first, config->context)
                          : RF_EMALFORMED;
-    free(bytes);
     return code < 0 ? code : 0;
 }
 

@@ -18,14 +18,14 @@ void rf_call_queue_fini(struct rf_call_queue *queue)
 
 int rf_call_queue_push(struct rf_call_queue *queue, struct rf_call *call)
 {
-    int code = -ESHUTDOWN;
     RF_LOCK(&queue->mutex);
-    if (!queue->is_closed) {
-        rf_calls_append(&queue->calls, call);
-        code = queue->needs_wakeup;
-        queue->needs_wakeup = false;
+    if (queue->is_closed) {
+        return -ESHUTDOWN;
     }
-    return code;
+    rf_calls_append(&queue->calls, call);
+    const bool needs_wakeup = queue->needs_wakeup;
+    queue->needs_wakeup = false;
+    return needs_wakeup;
 }
 
 bool rf_call_queue_cancel(struct rf_call_queue *queue, struct rf_call *call)

@@ -156,14 +156,11 @@ static int start_on_demand(struct rf_reporter *reporter)
     if (reporter->process != getpid()) {
         return REGFAST_EFORKED;
     }
-    int code = 0;
     RF_LOCK(&reporter->mutex);
     if (!reporter->is_running) {
-        code = -ESHUTDOWN;
-    } else if (atomic_load(&reporter->rounds) == nullptr) {
-        code = start_thread(reporter);
+        return -ESHUTDOWN;
     }
-    return code;
+    return atomic_load(&reporter->rounds) == nullptr ? start_thread(reporter) : 0;
 }
 
 int rf_reporter_served(struct rf_reporter *reporter, const void *key, size_t key_size,

@@ -119,9 +119,9 @@ static bool submit(const struct rf_request *request, parser *parse, const char *
                    struct rf_pending_write **pending)
 {
     const struct rf_service_context *context = request->context;
-    json_t *body = rf_writer_size(&request->call->request.body) == 0
-                       ? json_object()
-                       : rf_request_json(request, JSON_REJECT_DUPLICATES, example);
+    json_auto_t *body = rf_writer_size(&request->call->request.body) == 0
+                            ? json_object()
+                            : rf_request_json(request, JSON_REJECT_DUPLICATES, example);
     if (body == nullptr) {
         rf_rpc_fail_memory(request->call); /* unless it has failed already */
         return false;
@@ -134,7 +134,6 @@ static bool submit(const struct rf_request *request, parser *parse, const char *
                                                .is_woken = &request->call->is_woken};
         code = rf_service_start_admin(context, &caller, &admin, pending, &err);
     }
-    json_decref(body);
     if (code < 0) {
         rf_rpc_fail_error(request->call, &err);
         return false;

@@ -99,24 +99,24 @@ static bool get_string(struct rf_rpc *call, const json_t *body, const char *name
 static void answer_connect(const struct rf_request *request, enum rf_need need)
 {
     struct rf_rpc *call = request->call;
-    json_t *body =
+    json_auto_t *body =
         rf_request_json(request, JSON_ALLOW_NUL, "{\"group\":\"web\",\"key\":\"alice\"}");
     struct rf_slice name;
     struct rf_slice key;
-    if (body != nullptr && get_string(call, body, "group", &name) &&
-        get_string(call, body, "key", &key) &&
-        rf_rpc_authorize(call, request->context, RF_ACCESS_READ, name)) {
-        const struct rf_group *group = rf_legacy_find(call, request->context, name, need);
-        if (group != nullptr && need == RF_NEED_OWNER) {
-            write_service(rf_rpc_reply(call, 200, "application/json"),
-                          rf_service_owner(request->context, group, key));
-        } else if (group != nullptr) {
-            static const struct rf_body_format format = {.encode = encode_services};
-            const struct rf_body_view view = rf_rpc_view(call, request->context, group);
-            rf_rpc_reply_body(call, request->context, "application/json", &format, &view);
-        }
+    if (body == nullptr || !get_string(call, body, "group", &name) ||
+        !get_string(call, body, "key", &key) ||
+        !rf_rpc_authorize(call, request->context, RF_ACCESS_READ, name)) {
+        return;
     }
-    json_decref(body);
+    const struct rf_group *group = rf_legacy_find(call, request->context, name, need);
+    if (group != nullptr && need == RF_NEED_OWNER) {
+        write_service(rf_rpc_reply(call, 200, "application/json"),
+                      rf_service_owner(request->context, group, key));
+    } else if (group != nullptr) {
+        static const struct rf_body_format format = {.encode = encode_services};
+        const struct rf_body_view view = rf_rpc_view(call, request->context, group);
+        rf_rpc_reply_body(call, request->context, "application/json", &format, &view);
+    }
 }
 
 void rf_connect_match(const struct rf_request *request)

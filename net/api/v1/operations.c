@@ -131,7 +131,7 @@ static void change_mark(const struct rf_request *request, enum rf_mark_kind kind
     const bool is_lifted = call->request.method == RF_HTTP_DELETE;
     struct rf_lease_draft draft;
     (void)rf_api_draft_mark(&draft, kind, is_lifted);
-    json_t *body = nullptr;
+    json_auto_t *body = nullptr;
     if (!is_lifted && (bodies[kind].field != nullptr || rf_writer_size(&call->request.body) > 0) &&
         (body = rf_request_json(request, JSON_REJECT_DUPLICATES, bodies[kind].example)) ==
             nullptr) {
@@ -144,7 +144,6 @@ static void change_mark(const struct rf_request *request, enum rf_mark_kind kind
     } else {
         rf_rpc_run_lease(call, request->context, &draft.request, encode_result);
     }
-    json_decref(body);
 }
 
 void rf_v1_drain(const struct rf_request *request)

@@ -177,12 +177,11 @@ static bool parse(const struct rf_request *request, struct rf_lease_draft *draft
     /* A DELETE may repeat the body of its PUT. Ignoring that would delete other instances. */
     const bool is_delete = draft->request.op == RF_LEASE_DELETE;
     if (code == 0 && (!is_delete || rf_writer_size(&request->call->request.body) > 0)) {
-        json_t *body = rf_request_json(request, JSON_ALLOW_NUL, EXAMPLE);
+        json_auto_t *body = rf_request_json(request, JSON_ALLOW_NUL, EXAMPLE);
         if (body == nullptr) {
             return false;
         }
         code = read_body(body, draft, &err);
-        json_decref(body);
     }
     if (code == 0 && is_delete) {
         const struct rf_member named = {.group = member->group,

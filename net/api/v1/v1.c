@@ -300,50 +300,50 @@ static struct rf_slice key_at(const json_t *keys, size_t index)
 void rf_v1_match_many(const struct rf_request *request)
 {
     struct rf_rpc *call = request->call;
-    json_t *body = rf_request_json(request, JSON_ALLOW_NUL, "{\"keys\":[\"alice\",\"bob\"]}");
+    json_auto_t *body = rf_request_json(request, JSON_ALLOW_NUL, "{\"keys\":[\"alice\",\"bob\"]}");
     const json_t *keys = json_object_get(body, "keys");
-    const struct rf_group *group = nullptr;
-    const struct rf_group *next = nullptr;
     bool wants_next = false;
     bool is_simulated = false;
-    if (body != nullptr && admit_keys(call, keys) &&
-        rf_api_get_flag(request, "simulate", "true", &is_simulated) &&
-        read_next_owner(request, &wants_next)) {
-        group = rf_api_find(call, request->context, rf_request_param(request, "group"),
-                            need_of(request));
+    if (body == nullptr || !admit_keys(call, keys) ||
+        !rf_api_get_flag(request, "simulate", "true", &is_simulated) ||
+        !read_next_owner(request, &wants_next)) {
+        return;
     }
+    const struct rf_group *group =
+        rf_api_find(call, request->context, rf_request_param(request, "group"), need_of(request));
+    const struct rf_group *next = nullptr;
     struct rf_without without;
-    const struct rf_batch *batches = nullptr;
-    if (exclude(request, group, &without) &&
-        (!wants_next || rf_api_find_next(call, request->context, group, &next))) {
-        struct rf_slice texts[RF_WIRE_KEYS_MAX];
-        for (size_t i = 0; i < json_array_size(keys); i++) {
-            texts[i] = key_at(keys, i);
-        }
-        batches = rf_api_match_keys(call, &without, next, texts, json_array_size(keys));
-        if (batches != nullptr && !is_simulated) {
-            rf_api_count_keys(request->context, without.group, texts, json_array_size(keys));
-        }
+    if (!exclude(request, group, &without) ||
+        (wants_next && !rf_api_find_next(call, request->context, group, &next))) {
+        return;
     }
-    if (batches != nullptr) {
-        call->reply.version =
-            (struct rf_version){request->context->info->instance, without.group->version};
-        rf_api_set_version(call, next != nullptr ? next : without.group);
-        struct rf_writer *out = rf_request_reply_json(request);
-        rf_write(out, "{\"owners\":[");
-        for (size_t i = 0; i < json_array_size(keys); i++) {
-            write_owner(out, rf_group_slot(without.group, batches[0].slots[i]));
-        }
-        rf_write(out, wants_next ? "],\"next_owners\":[" : "");
-        for (size_t i = 0; wants_next && i < json_array_size(keys); i++) {
-            rf_write_comma(out);
-            write_next_owner(out,
-                             next != nullptr ? rf_group_slot(next, batches[1].slots[i]) : nullptr);
-        }
-        rf_write(out, "]");
-        end_owners(request, out, without.group);
+    struct rf_slice texts[RF_WIRE_KEYS_MAX];
+    for (size_t i = 0; i < json_array_size(keys); i++) {
+        texts[i] = key_at(keys, i);
     }
-    json_decref(body);
+    const struct rf_batch *batches =
+        rf_api_match_keys(call, &without, next, texts, json_array_size(keys));
+    if (batches == nullptr) {
+        return;
+    }
+    if (!is_simulated) {
+        rf_api_count_keys(request->context, without.group, texts, json_array_size(keys));
+    }
+    call->reply.version =
+        (struct rf_version){request->context->info->instance, without.group->version};
+    rf_api_set_version(call, next != nullptr ? next : without.group);
+    struct rf_writer *out = rf_request_reply_json(request);
+    rf_write(out, "{\"owners\":[");
+    for (size_t i = 0; i < json_array_size(keys); i++) {
+        write_owner(out, rf_group_slot(without.group, batches[0].slots[i]));
+    }
+    rf_write(out, wants_next ? "],\"next_owners\":[" : "");
+    for (size_t i = 0; wants_next && i < json_array_size(keys); i++) {
+        rf_write_comma(out);
+        write_next_owner(out, next != nullptr ? rf_group_slot(next, batches[1].slots[i]) : nullptr);
+    }
+    rf_write(out, "]");
+    end_owners(request, out, without.group);
 }
 
 void rf_v1_owners(const struct rf_request *request)

@@ -149,7 +149,7 @@ int rf_etcd_import_parse_value(const struct rf_etcd_import *import, const char *
                                struct rf_slice text, union rf_etcd_value **ret_value,
                                size_t *ret_size, struct rf_error *err)
 {
-    json_t *root = nullptr;
+    json_auto_t *root = nullptr;
     int code = rf_etcd_json_load(text, &root, nullptr) == -ENOMEM ? -ENOMEM : -EINVAL;
     for (size_t i = 0; i < FORMATS_COUNT && code == -EINVAL; i++) {
         const struct format *format = &formats[i];
@@ -170,7 +170,6 @@ int rf_etcd_import_parse_value(const struct rf_etcd_import *import, const char *
             }
         }
     }
-    json_decref(root);
     /* The value is not quoted, because it may be another program's secret. */
     return code == 0
                ? 0

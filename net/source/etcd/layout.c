@@ -326,7 +326,7 @@ static int parse_fields(const json_t *object, const struct rf_field *table, unsi
 /* Returns NULL if out of memory. */
 static json_t *format_member(const struct rf_member *member, json_t *ours)
 {
-    json_t *metadata = json_object();
+    json_auto_t *metadata = json_object();
     bool is_complete = !member->has_weight || set_number(ours, "weight", member->weight);
     struct rf_meta_pair pair;
     for (const char *at = member->meta; rf_meta_next(&at, &pair);) {
@@ -340,7 +340,6 @@ static json_t *format_member(const struct rf_member *member, json_t *ours)
         is_complete && json_object_set(metadata, OURS, ours) == 0
             ? json_pack("{s:i,s:s,s:O}", "Op", 0, "Addr", member->addr, "Metadata", metadata)
             : nullptr;
-    json_decref(metadata);
     return root;
 }
 
@@ -552,16 +551,13 @@ static bool format_ours(json_t *ours, enum rf_etcd_kind kind, const union rf_etc
 
 char *rf_etcd_value_format(enum rf_etcd_kind kind, const union rf_etcd_value *value)
 {
-    json_t *ours = json_object();
-    json_t *root = nullptr;
+    json_auto_t *ours = json_object();
+    json_auto_t *root = nullptr;
     if (ours != nullptr && format_ours(ours, kind, value)) {
         root = rf_etcd_kind_is_lease(kind) ? format_member(&value->lease.member, ours)
                                            : json_incref(ours);
     }
-    char *text = root != nullptr ? json_dumps(root, JSON_COMPACT) : nullptr;
-    json_decref(root);
-    json_decref(ours);
-    return text;
+    return root != nullptr ? json_dumps(root, JSON_COMPACT) : nullptr;
 }
 
 /* Copies a parsed value, its items and all strings into one allocation. `items` may be NULL for a
@@ -660,13 +656,13 @@ int rf_etcd_value_parse(enum rf_etcd_kind kind, struct rf_slice text,
         return rf_error_set(err, -EINVAL, "the value has %zu bytes, allowed %d", text.size,
                             RF_ETCD_VALUE_SIZE_MAX);
     }
-    json_t *root = nullptr;
+    json_auto_t *root = nullptr;
     union rf_etcd_value value = {};
     char meta[RF_META_TEXT_SIZE];
     union items items = {};
     int code = rf_etcd_json_load(text, &root, err);
     if (code < 0) {
-        goto done;
+        return code;
     }
     if (rf_etcd_kind_is_lease(kind)) {
         /* The JSON field "Op" is ignored, because etcd's naming package ignores it too. */
@@ -676,13 +672,8 @@ int rf_etcd_value_parse(enum rf_etcd_kind kind, struct rf_slice text,
         code = parse_other(root, kind, &value, &items, err);
     }
     if (code < 0) {
-        goto done;
+        return code;
     }
     *ret_value = copy_value(kind, &value, &items, ret_size);
-    if (*ret_value == nullptr) {
-        code = rf_error_set(err, -ENOMEM, "out of memory");
-    }
-done:
-    json_decref(root);
-    return code;
+    return *ret_value != nullptr ? 0 : rf_error_set(err, -ENOMEM, "out of memory");
 }

@@ -8,6 +8,7 @@
 #include "core/base/alloc.h"
 #include "core/base/countof.h"
 #include "core/base/entries.h"
+#include "core/base/scope.h"
 #include "core/base/text.h"
 #include "core/encoding/address.h"
 #include "core/os/text_file.h"
@@ -49,7 +50,7 @@ static int parse_urls(struct rf_etcd_options *options, struct rf_error *err)
         return rf_error_set(err, -EINVAL,
                             "a URL has credentials; use -etcd-user and -etcd-password-file");
     }
-    char *list = rf_strdup(options->urls);
+    RF_AUTO_FREE char *list = rf_strdup(options->urls);
     const char *urls[RF_ETCD_ENDPOINTS_MAX];
     const int count = rf_entries_split(list, RF_ETCD_ENDPOINTS_MAX, urls, err);
     int code = count < 0 ? count : 0;
@@ -59,7 +60,6 @@ static int parse_urls(struct rf_etcd_options *options, struct rf_error *err)
                 ? parse_url((char *)urls[i], &options->endpoints[options->endpoints_count++], err)
                 : rf_error_set(err, -EINVAL, "the URLs mix http and https; use one of them");
     }
-    free(list);
     return code;
 }
 
@@ -123,14 +123,13 @@ static int add_import(struct rf_etcd_options *options, const char *text, struct 
 
 static int parse_imports(struct rf_etcd_options *options, struct rf_error *err)
 {
-    char *list = rf_strdup(options->imports_text);
+    RF_AUTO_FREE char *list = rf_strdup(options->imports_text);
     const char *texts[RF_ETCD_IMPORTS_MAX];
     const int count = rf_entries_split(list, RF_ETCD_IMPORTS_MAX, texts, err);
     int code = count < 0 ? count : 0;
     for (int i = 0; code == 0 && i < count; i++) {
         code = add_import(options, texts[i], err);
     }
-    free(list);
     return code < 0 ? rf_error_prefix(err, -EINVAL, "option -etcd-import") : 0;
 }
 

@@ -341,9 +341,8 @@ static int receive_events(struct rf_reflector *reflector, struct channel *channe
         code = append(reflector, channel, rf_slice(bytes.data, size), RF_REFLECTOR_EVENT_SIZE_MAX,
                       err);
         if (code == 0 && newline != nullptr) {
-            json_t *event = take_json(channel);
+            json_auto_t *event = take_json(channel);
             code = apply_event(reflector, channel, event, now_ns, err);
-            json_decref(event);
         }
         bytes = rf_slice_after(bytes, size);
     }
@@ -428,7 +427,7 @@ static int apply_list(struct rf_reflector *reflector, struct channel *channel, u
 static int end_page(struct rf_reflector *reflector, struct channel *channel, uint64_t now_ns,
                     struct rf_error *err)
 {
-    json_t *page = take_json(channel);
+    json_auto_t *page = take_json(channel);
     const json_t *items = json_object_get(page, "items");
     int code = check_page(channel, page, err);
     for (size_t i = 0; code == 0 && i < json_array_size(items); i++) {
@@ -444,7 +443,6 @@ static int end_page(struct rf_reflector *reflector, struct channel *channel, uin
     if (code == 0 && channel->next_page[0] == '\0') {
         code = apply_list(reflector, channel, rf_kubernetes_version(page), now_ns, err);
     }
-    json_decref(page);
     return code;
 }
 

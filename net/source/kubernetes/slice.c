@@ -8,6 +8,7 @@
 #include <xxhash.h>
 
 #include "core/base/countof.h"
+#include "core/base/scope.h"
 #include "core/base/text.h"
 #include "core/encoding/address.h"
 
@@ -405,8 +406,8 @@ int rf_endpoint_slice_new(struct rf_kubernetes_context *context, enum rf_kuberne
              name);
     head.key = draft.key;
 
-    char *own = is_service ? json_dumps(labels, JSON_COMPACT) : nullptr;
-    json_t *inherited =
+    RF_AUTO_FREE char *own = is_service ? json_dumps(labels, JSON_COMPACT) : nullptr;
+    json_auto_t *inherited =
         service != nullptr ? json_loads(service->labels, JSON_ALLOW_NUL, nullptr) : nullptr;
     head.labels = own;
     if (kind != RF_KUBERNETES_CUSTOM_SLICES || service != nullptr) {
@@ -414,11 +415,8 @@ int rf_endpoint_slice_new(struct rf_kubernetes_context *context, enum rf_kuberne
     }
     const bool lacks_memory = is_service ? own == nullptr && json_is_object(labels)
                                          : service != nullptr && inherited == nullptr;
-    const int code = lacks_memory ? rf_error_set(err, -ENOMEM, "out of memory")
-                                  : allocate(&draft, ret_slice, err);
-    json_decref(inherited);
-    free(own);
-    return code;
+    return lacks_memory ? rf_error_set(err, -ENOMEM, "out of memory")
+                        : allocate(&draft, ret_slice, err);
 }
 
 void rf_endpoint_slice_free(struct rf_kubernetes_context *context, struct rf_endpoint_slice *slice)

@@ -40,17 +40,15 @@ static int list(const struct cli_options *options)
                            "drain: expected GROUP and ID, or nothing to list the drained members");
     }
     struct rf_error err = {};
-    json_t *result;
+    json_auto_t *result = nullptr;
     const int code = rf_cli_api_send(options, "GET", "/v1/drains", nullptr, &result, &err);
     if (code < 0) {
-        json_decref(result);
         return rf_cli_fail(code, "%s", err.text);
     }
     if (options->json) {
-        return rf_cli_print_json(result);
+        return rf_cli_print_json(json_incref(result));
     }
     print_drains(json_object_get(result, "drains"));
-    json_decref(result);
     return CLI_OK;
 }
 
@@ -73,7 +71,7 @@ static int change(const struct cli_options *options, const char *member_path, js
     char path[CLI_PATH_SIZE];
     snprintf(path, sizeof(path), "%s/drain", member_path);
     struct rf_error err = {};
-    json_t *result;
+    json_auto_t *result = nullptr;
     const int code =
         rf_cli_api_send(options, body != nullptr ? "PUT" : "DELETE", path, body, &result, &err);
     int status = CLI_OK;
@@ -83,7 +81,6 @@ static int change(const struct cli_options *options, const char *member_path, js
         rf_cli_print("%s '%s' in group '%s'\n", body != nullptr ? "drained" : "undrained",
                      options->arguments[1], options->arguments[0]);
     }
-    json_decref(result);
     json_decref(body);
     return code < 0 && status == CLI_OK ? rf_cli_fail(code, "%s", err.text) : status;
 }
@@ -103,20 +100,20 @@ struct progress {
 static int read_progress(const struct cli_options *options, const char *path,
                          struct progress *ret_progress, struct rf_error *err)
 {
-    json_t *member;
+    json_auto_t *member = nullptr;
     const int code = rf_cli_api_send(options, "GET", path, nullptr, &member, err);
-    if (code >= 0) {
-        const char *state = rf_cli_field(member, "state", "");
-        snprintf(ret_progress->state, sizeof(ret_progress->state), "%s", state);
-        snprintf(ret_progress->status, sizeof(ret_progress->status), "%s",
-                 rf_cli_field(json_object_get(member, "meta"), RF_HANDOVER_KEY, ""));
-        snprintf(ret_progress->problem, sizeof(ret_progress->problem), "%s",
-                 rf_cli_field(json_object_get(member, "meta"), RF_HANDOVER_PROBLEM_KEY, ""));
-        ret_progress->instance = rf_cli_number(member, "instance");
-        ret_progress->is_running = strcmp(state, "left") != 0 && strcmp(state, "failed") != 0;
-        ret_progress->is_drained = strcmp(rf_cli_field(member, "reason", ""), "drained") == 0;
+    if (code < 0) {
+        return code;
     }
-    json_decref(member);
+    const char *state = rf_cli_field(member, "state", "");
+    snprintf(ret_progress->state, sizeof(ret_progress->state), "%s", state);
+    snprintf(ret_progress->status, sizeof(ret_progress->status), "%s",
+             rf_cli_field(json_object_get(member, "meta"), RF_HANDOVER_KEY, ""));
+    snprintf(ret_progress->problem, sizeof(ret_progress->problem), "%s",
+             rf_cli_field(json_object_get(member, "meta"), RF_HANDOVER_PROBLEM_KEY, ""));
+    ret_progress->instance = rf_cli_number(member, "instance");
+    ret_progress->is_running = strcmp(state, "left") != 0 && strcmp(state, "failed") != 0;
+    ret_progress->is_drained = strcmp(rf_cli_field(member, "reason", ""), "drained") == 0;
     return code;
 }
 

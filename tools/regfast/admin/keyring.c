@@ -31,13 +31,12 @@ static int print_keys(const json_t *result)
 
 static int run(const struct cli_options *options, const char *operation, const char *key)
 {
-    json_t *result;
+    json_auto_t *result = nullptr;
     const int status = rf_cli_keyring_ask(options, operation, key, &result);
     if (result == nullptr) {
         return status;
     }
     const int printed = options->json ? rf_cli_print_json(json_incref(result)) : print_keys(result);
-    json_decref(result);
     return status != CLI_OK ? status : printed;
 }
 

@@ -64,7 +64,6 @@ static int print_rebalancing(const struct cli_options *options, json_t *result)
     const char *group = options->arguments[0];
     const int code = regfast_members(options->client, group, &members, error, sizeof(error));
     if (code < 0 && code != REGFAST_ENOTFOUND) {
-        json_decref(result);
         return rf_cli_fail_call(options, group, code, error);
     }
     const bool is_off = json_array_size(json_object_get(result, "marks")) > 0;
@@ -72,10 +71,9 @@ static int print_rebalancing(const struct cli_options *options, json_t *result)
     if (options->json) {
         (void)json_object_set_new(result, "members",
                                   rf_cli_json_rebalancing(code == 0 ? members : &none, is_off));
-        status = rf_cli_print_json(result);
+        status = rf_cli_print_json(json_incref(result));
     } else {
         rf_cli_print_rebalancing(code == 0 ? members : &none, is_off);
-        json_decref(result);
     }
     regfast_member_list_free(members);
     return status;
@@ -94,11 +92,10 @@ static int list(const struct cli_options *options, enum rf_mark_kind kind, const
     }
     char path[CLI_PATH_SIZE];
     snprintf(path, sizeof(path), "/v1/marks?kind=%s&group=%s", rf_mark_kind_names[kind], group);
-    json_t *result = nullptr;
+    json_auto_t *result = nullptr;
     struct rf_error err = {};
     const int code = rf_cli_api_send(options, "GET", path, nullptr, &result, &err);
     if (code < 0) {
-        json_decref(result);
         return rf_cli_fail(code, "%s", err.text);
     }
     if (kind == RF_MARK_REBALANCING_OFF && options->arguments_count == 1 &&
@@ -106,10 +103,9 @@ static int list(const struct cli_options *options, enum rf_mark_kind kind, const
         return print_rebalancing(options, result);
     }
     if (options->json) {
-        return rf_cli_print_json(result);
+        return rf_cli_print_json(json_incref(result));
     }
     print_marks(kind, json_object_get(result, "marks"));
-    json_decref(result);
     return CLI_OK;
 }
 
@@ -178,18 +174,16 @@ static int change(const struct cli_options *options, struct rf_mark mark)
         check_printable("ID", mark.id) != CLI_OK || format_path(&mark, path) != CLI_OK) {
         return CLI_USAGE;
     }
-    json_t *body = mark.is_lifted ? nullptr : body_of(options, &mark);
-    json_t *result = nullptr;
+    json_auto_t *body = mark.is_lifted ? nullptr : body_of(options, &mark);
+    json_auto_t *result = nullptr;
     struct rf_error err = {};
     const int code =
         rf_cli_api_send(options, mark.is_lifted ? "DELETE" : "PUT", path, body, &result, &err);
-    json_decref(body);
     if (result != nullptr && options->json) {
         (void)rf_cli_print_json(json_incref(result)); /* it fails only without a document */
     } else if (result != nullptr) {
         print_change(&mark);
     }
-    json_decref(result);
     return code < 0 ? rf_cli_fail(code, "%s", err.text) : CLI_OK;
 }
 

@@ -37,17 +37,16 @@ static int print_result(const struct cli_options *options, int step, const char 
 static int change(const struct cli_options *options, const char *operation, const char *key,
                   json_int_t *ret_nodes_count)
 {
-    json_t *result;
+    json_auto_t *result = nullptr;
     const int status = rf_cli_keyring_ask(options, operation, key, &result);
     *ret_nodes_count = rf_cli_number(result, "nodes_count");
-    json_decref(result);
     return status;
 }
 
 /* Removes all keys but `kept`. If that is NULL, removes those with which no node encrypts. */
 static int remove_others(const struct cli_options *options, const char *kept)
 {
-    json_t *list;
+    json_auto_t *list = nullptr;
     int status = rf_cli_keyring_ask(options, "list", nullptr, &list);
     const json_t *keys = json_object_get(list, "keys");
     for (size_t i = 0; status == CLI_OK && i < json_array_size(keys); i++) {
@@ -62,7 +61,6 @@ static int remove_others(const struct cli_options *options, const char *kept)
             PROGRESS(options, "removed %s from %lld nodes\n", fingerprint, count);
         }
     }
-    json_decref(list);
     return status;
 }
 
@@ -146,7 +144,7 @@ static int check_node(const json_t *node, const char *path, const struct rf_keyr
 static int verify(const struct cli_options *options, const char *path,
                   const struct rf_keyring *keyring)
 {
-    json_t *list;
+    json_auto_t *list = nullptr;
     int status = rf_cli_keyring_ask(options, "list", nullptr, &list);
     const json_t *nodes = status == CLI_OK ? json_object_get(list, "nodes") : nullptr;
     for (size_t i = 0; i < json_array_size(nodes); i++) {
@@ -160,7 +158,6 @@ static int verify(const struct cli_options *options, const char *path,
                              rf_cli_field(list, "failed_member", "?"),
                              rf_cli_number(list, "failed_members_count"));
     }
-    json_decref(list);
     return status;
 }
 

@@ -23,13 +23,13 @@ int rf_cli_cluster_size(const struct cli_options *options)
         }
         (void)json_object_set_new(request, "size", json_integer(size)); /* else it is only shown */
     }
-    json_t *result = nullptr;
+    json_auto_t *result = nullptr;
     const int status = rf_cli_admin_post(options, "/v1/admin/cluster-size", request, &result);
     if (status != CLI_OK) {
         return status;
     }
     if (options->json) {
-        return rf_cli_print_json(result);
+        return rf_cli_print_json(json_incref(result));
     }
     static const struct rf_column columns[] = {
         {"SIZE", RF_NUMBER}, {"REACHABLE", RF_NUMBER}, {"CONNECTED", RF_NUMBER}};
@@ -37,7 +37,6 @@ int rf_cli_cluster_size(const struct cli_options *options)
     rf_table_add(&table, "%lld", rf_cli_number(result, "size"));
     rf_table_add(&table, "%lld", rf_cli_number(result, "heard"));
     rf_table_add(&table, "%lld", rf_cli_number(result, "connected"));
-    json_decref(result);
     rf_table_print(&table, stdout);
     return CLI_OK;
 }
@@ -57,7 +56,7 @@ int rf_cli_panic_threshold(const struct cli_options *options)
         }
         (void)json_object_set_new(request, "percent", json_integer(percent));
     }
-    json_t *result = nullptr;
+    json_auto_t *result = nullptr;
     const int status = rf_cli_admin_post(options, "/v1/admin/panic-threshold", request, &result);
     if (status != CLI_OK) {
         return status;
@@ -72,9 +71,8 @@ int rf_cli_panic_threshold(const struct cli_options *options)
                           heard, size);
     }
     if (options->json) {
-        return rf_cli_print_json(result);
+        return rf_cli_print_json(json_incref(result));
     }
-    json_decref(result);
     rf_cli_print(percent == 0 ? "off\n" : "%lld %%\n", percent);
     return CLI_OK;
 }

@@ -564,7 +564,7 @@ static void check_changing_group(const struct scan *scan, const struct regfast_g
 static void check_zones(const struct scan *scan, const char *group,
                         const struct regfast_member_list *list)
 {
-    json_t *weights = json_object(); /* by zone */
+    json_auto_t *weights = json_object(); /* by zone */
     double total = 0;
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = list->members[i];
@@ -594,7 +594,6 @@ static void check_zones(const struct scan *scan, const char *group,
                                  "member a zone, and every zone about the same total weight."});
         }
     }
-    json_decref(weights);
 }
 
 static void check_each_group(struct scan *scan)

@@ -161,7 +161,7 @@ void rf_cli_check_pins(const struct cli_cluster *cluster, const struct cli_regis
     }
     struct cli_api api;
     struct rf_error err = {};
-    json_t *list = nullptr;
+    json_auto_t *list = nullptr;
     if (rf_cli_cluster_api(cluster, source->addr, &api, &err) < 0 ||
         rf_cli_api_call(&api, "GET", "/v1/marks?kind=pin", nullptr, &list, &err) < 0) {
         rf_cli_findings_add(
@@ -187,5 +187,4 @@ void rf_cli_check_pins(const struct cli_cluster *cluster, const struct cli_regis
             count++;
         }
     }
-    json_decref(list);
 }

@@ -152,18 +152,15 @@ static int ask(const struct cli_api *api, void *context, struct rf_error *err)
 {
     struct search *search = context;
     char path[CLI_PATH_SIZE];
-    json_t *group = nullptr;
-    json_t *history = nullptr;
+    json_auto_t *group = nullptr;
+    json_auto_t *history = nullptr;
     snprintf(path, sizeof(path), "/v1/groups/%s", search->escaped);
     int code = rf_cli_api_call(api, "GET", path, nullptr, &group, err);
     if (code > 0 || code == REGFAST_ENOTFOUND) {
         snprintf(path, sizeof(path), "/v1/groups/%s/history?limit=1000", search->escaped);
         code = rf_cli_api_call(api, "GET", path, nullptr, &history, err);
     }
-    code = code > 0 ? go_back(api, search, group, history, err) : code;
-    json_decref(group);
-    json_decref(history);
-    return code;
+    return code > 0 ? go_back(api, search, group, history, err) : code;
 }
 
 /* ---- the answer ---- */

@@ -11,6 +11,7 @@
 #include "client/c/connection/client.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/scope.h"
 #include "net/outbound/http.h"
 
 constexpr int RETRY_MS = 10;
@@ -154,17 +155,15 @@ int rf_cli_api_call(const struct cli_api *api, const char *method, const char *p
     if (status < 0) {
         return status;
     }
-    char *json = body != nullptr ? RF_MUST(json_dumps(body, JSON_COMPACT)) : nullptr;
+    RF_AUTO_FREE char *json = body != nullptr ? RF_MUST(json_dumps(body, JSON_COMPACT)) : nullptr;
     const struct rf_http_call call = {.method = method, .path = path, .json = json};
-    char *text = nullptr;
+    RF_AUTO_FREE char *text = nullptr;
     status = api->credentials == nullptr ? call_socket(api->options, call, &text, err)
                                          : call_port(api, call, &text, err);
-    free(json);
     if (status < 0) {
         return status;
     }
     json_t *response = json_loads(text, 0, nullptr);
-    free(text);
     if ((status == 200 || status == 202) && json_is_object(response)) {
         *ret_result = response;
         return status;

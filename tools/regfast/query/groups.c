@@ -111,7 +111,7 @@ static int fetch_summaries(const struct cli_api *api, void *ret_reply, struct rf
 static json_t *find_handover_problems(const struct cli_options *options)
 {
     json_t *names = json_object();
-    json_t *reply = nullptr;
+    json_auto_t *reply = nullptr;
     struct rf_error err = {};
     if (rf_cli_api_try(options, false, fetch_summaries, (void *)&reply, &err) < 0) {
         return names;
@@ -125,7 +125,6 @@ static json_t *find_handover_problems(const struct cli_options *options)
             }
         }
     }
-    json_decref(reply);
     return names;
 }
 
@@ -142,14 +141,13 @@ static int add_groups(struct selection *selection, const struct cli_options *opt
 {
     selection->count = 0;
     selection->entries = rf_alloc(selection->groups->count * sizeof(selection->entries[0]));
-    json_t *problems = needs_members ? nullptr : find_handover_problems(options);
+    json_auto_t *problems = needs_members ? nullptr : find_handover_problems(options);
     int status = CLI_OK;
     for (size_t i = 0; status == CLI_OK && i < selection->groups->count; i++) {
         const struct regfast_group *group = selection->groups->groups[i];
         const bool has_problem = json_object_get(problems, group->name) != nullptr;
         status = add_group(selection, options, group, needs_members || has_problem);
     }
-    json_decref(problems);
     if (!options->json) {
         qsort(selection->entries, selection->count, sizeof(selection->entries[0]), compare_entries);
     }

@@ -384,7 +384,7 @@ static void find_absent_pin(const struct cli_options *options, struct explanatio
     }
     char path[CLI_PATH_SIZE];
     struct rf_error err = {};
-    json_t *list = nullptr;
+    json_auto_t *list = nullptr;
     snprintf(path, sizeof(path), "/v1/marks?kind=pin&group=%s", group);
     const bool is_read = rf_cli_api_send(options, "GET", path, nullptr, &list, &err) >= 0;
     const json_t *pins = json_object_get(list, "marks");
@@ -396,7 +396,6 @@ static void find_absent_pin(const struct cli_options *options, struct explanatio
                      rf_cli_field(pin, "id", ""));
         }
     }
-    json_decref(list);
 }
 
 int rf_cli_explain(const struct cli_options *options)

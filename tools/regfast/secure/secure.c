@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "core/base/countof.h"
+#include "core/base/scope.h"
 #include "core/base/text.h"
 #include "core/encoding/base64.h"
 #include "core/os/text_file.h"
@@ -141,42 +142,42 @@ static int write_init_files(const char *dir, const struct rf_credential *ca,
     return code;
 }
 
+static void free_names(GENERAL_NAMES **names)
+{
+    GENERAL_NAMES_free(*names);
+}
+
 static int run_init(const struct cli_options *options, const char *dir, struct report *report,
                     struct rf_error *err)
 {
-    struct rf_credential ca = {};
-    struct rf_credential server = {};
-    GENERAL_NAMES *names = nullptr;
+    [[gnu::cleanup(rf_credential_fini)]] struct rf_credential ca = {};
+    [[gnu::cleanup(rf_credential_fini)]] struct rf_credential server = {};
+    [[gnu::cleanup(free_names)]] GENERAL_NAMES *names = nullptr;
     int code = rf_certificate_names(options->hosts, &names, err);
     if (code < 0) {
-        goto done;
+        return code;
     }
     code = rf_certificate_create_ca(&ca, err);
     if (code < 0) {
-        goto done;
+        return code;
     }
     code = rf_certificate_issue(&ca, names, days_of(options), &server, err);
     if (code < 0) {
-        goto done;
+        return code;
     }
     code = prepare_directory(dir, err);
     if (code < 0) {
-        goto done;
+        return code;
     }
     code = write_init_files(dir, &ca, &server, err);
     if (code < 0) {
-        goto done;
+        return code;
     }
     add_file(report, dir, RF_DIR_REGISTRY, "copy it to every registry, as its -secure-dir");
     add_file(report, dir, RF_SECURE_CA, "give it to clients, as REGFAST_CA");
     add_file(report, dir, RF_DIR_CA_KEY, "keep it here; only regfast secure renew needs it");
     add_expiry(report, server.certificate, ca.certificate);
-
-done:
-    GENERAL_NAMES_free(names);
-    rf_credential_fini(&server);
-    rf_credential_fini(&ca);
-    return code;
+    return 0;
 }
 
 /* ---- renew ---- */
@@ -200,21 +201,21 @@ static void add_dropped_names(struct report *report, const GENERAL_NAMES *old_na
 static int run_renew(const struct cli_options *options, const char *dir, struct report *report,
                      struct rf_error *err)
 {
-    struct rf_credential ca = {};
-    struct rf_credential server = {};
-    GENERAL_NAMES *names = nullptr;
-    GENERAL_NAMES *old_names = nullptr;
+    [[gnu::cleanup(rf_credential_fini)]] struct rf_credential ca = {};
+    [[gnu::cleanup(rf_credential_fini)]] struct rf_credential server = {};
+    [[gnu::cleanup(free_names)]] GENERAL_NAMES *names = nullptr;
+    [[gnu::cleanup(free_names)]] GENERAL_NAMES *old_names = nullptr;
     int code = rf_directory_lock(dir, err);
     if (code < 0) {
-        goto done;
+        return code;
     }
     code = rf_directory_read_pem(dir, RF_DIR_CA_KEY, RF_SECURE_CA, &ca, err);
     if (code < 0) {
-        goto done;
+        return code;
     }
     code = rf_directory_read_pem(dir, RF_DIR_KEY, RF_DIR_CERT, &server, err);
     if (code < 0) {
-        goto done;
+        return code;
     }
     old_names = X509_get_ext_d2i(server.certificate, NID_subject_alt_name, nullptr, nullptr);
     if (options->hosts == nullptr) {
@@ -224,27 +225,21 @@ static int run_renew(const struct cli_options *options, const char *dir, struct 
         code = rf_certificate_names(options->hosts, &names, err);
     }
     if (code < 0) {
-        goto done;
+        return code;
     }
     code = rf_certificate_issue(&ca, names, days_of(options), &server, err);
     if (code < 0) {
-        goto done;
+        return code;
     }
     code =
         rf_directory_write_pem(dir, RF_DIR_CERT, RF_MODE_REPLACE, nullptr, server.certificate, err);
     if (code < 0) {
-        goto done;
+        return code;
     }
     add_file(report, dir, RF_DIR_CERT, "copy it to every registry");
     add_expiry(report, server.certificate, ca.certificate);
     add_dropped_names(report, old_names, names);
-
-done:
-    GENERAL_NAMES_free(old_names);
-    GENERAL_NAMES_free(names);
-    rf_credential_fini(&server);
-    rf_credential_fini(&ca);
-    return code;
+    return 0;
 }
 
 /* ---- token and revoke ---- */
@@ -276,13 +271,11 @@ static int write_tokens(const char *dir, struct rf_slice before, const char *aft
                         struct rf_error *err)
 {
     const bool lacks_newline = before.size > 0 && before.data[before.size - 1] != '\n';
-    char *text = rf_asprintf("%.*s%s%s", (int)before.size, (const char *)before.data,
-                             lacks_newline ? "\n" : "", after);
+    RF_AUTO_FREE char *text = rf_asprintf("%.*s%s%s", (int)before.size, (const char *)before.data,
+                                          lacks_newline ? "\n" : "", after);
     const bool is_blank = text[strspn(text, " \t\r\n")] == '\0'; /* a registry would refuse it */
-    const int code = rf_directory_write(dir, RF_DIR_TOKENS, RF_MODE_REPLACE,
-                                        rf_slice_text(is_blank ? tokens_head : text), err);
-    free(text);
-    return code;
+    return rf_directory_write(dir, RF_DIR_TOKENS, RF_MODE_REPLACE,
+                              rf_slice_text(is_blank ? tokens_head : text), err);
 }
 
 static int print_hash(FILE *line, const char *token, struct rf_error *err)
@@ -366,7 +359,7 @@ static int run_token(const struct cli_options *options, const char *dir, struct 
 {
     const char *name = options->arguments[2];
     char token[RF_TOKEN_SIZE_MAX + 1] = "";
-    char *line = nullptr;
+    RF_AUTO_FREE char *line = nullptr;
     int code = rf_token_name_has_hash(name) ? rf_token_generate(token, err) : 0;
     if (code == 0) {
         code = format_line(options->arguments + 2, options->arguments_count - 2, token, &line, err);
@@ -377,14 +370,13 @@ static int run_token(const struct cli_options *options, const char *dir, struct 
     if (code == 0) {
         add_file(report, dir, RF_DIR_TOKENS, "copy it " DISTRIBUTE);
     }
-    free(line);
     return code;
 }
 
 /* Prints the grants of a token's line as arguments for `regfast secure token`. */
 static void add_grants(struct report *report, const char *line)
 {
-    char *words = RF_MUST(strndup(line, strcspn(line, "\n")));
+    RF_AUTO_FREE char *words = RF_MUST(strndup(line, strcspn(line, "\n")));
     char *rest;
     fprintf(report->text, "Removed %s with the grants:", strtok_r(words, " \t\r", &rest));
     for (const char *word;
@@ -395,7 +387,6 @@ static void add_grants(struct report *report, const char *line)
         }
     }
     fputc('\n', report->text);
-    free(words);
 }
 
 static int run_revoke(const struct cli_options *options, const char *dir, struct report *report,

@@ -88,7 +88,7 @@ int rf_admin_execute(struct rf_gossip *gossip, struct rf_lease_source *leases,
                      const struct rf_admin_request *request, char **ret_response,
                      struct rf_error *err)
 {
-    json_t *result = nullptr;
+    json_auto_t *result = nullptr;
     int code = 0;
     if (request->op == RF_ADMIN_FORCE_LEAVE) {
         code = force_leave(gossip, leases, request, &result, err);
@@ -103,7 +103,6 @@ int rf_admin_execute(struct rf_gossip *gossip, struct rf_lease_source *leases,
         return code;
     }
     char *response = result == nullptr ? nullptr : json_dumps(result, JSON_COMPACT);
-    json_decref(result);
     if (response == nullptr) {
         return rf_error_set(err, -ENOMEM, "out of memory for the result; repeat the request");
     }
