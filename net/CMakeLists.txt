@@ -5,22 +5,11 @@ target_include_directories(rf_generated SYSTEM PUBLIC ${generated})
 target_link_libraries(rf_generated PUBLIC PkgConfig::RF_PROTOBUF_C)
 target_compile_options(rf_generated PRIVATE -w)
 
-# The bytes of `file` become `const struct rf_slice NAME`.
-function(rf_embed name file)
-    get_filename_component(file ${file} ABSOLUTE)
-    add_custom_command(OUTPUT ${generated}/${name}.c DEPENDS ${file} api/embed.cmake
-        COMMAND ${CMAKE_COMMAND} -DNAME=${name} -DFROM=${file} -DTO=${generated}/${name}.c
-                -P ${CMAKE_CURRENT_SOURCE_DIR}/api/embed.cmake)
-    target_sources(rf_generated PRIVATE ${generated}/${name}.c)
-endfunction()
-
-rf_embed(rf_openapi api/v1/openapi.json)
-
-add_custom_command(OUTPUT ${generated}/ui.html ${generated}/ui_policy.c
+add_custom_command(OUTPUT ${generated}/ui.html ${generated}/ui_policy.txt
     DEPENDS api/ui/bundle.py api/ui/ui.html api/ui/ui.css api/ui/marks.js api/ui/ui.js
     COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/api/ui/bundle.py ${generated})
-target_sources(rf_generated PRIVATE ${generated}/ui_policy.c)
-rf_embed(rf_ui_file ${generated}/ui.html)
+target_sources(rf_generated PRIVATE ${generated}/ui.html)
+set_property(SOURCE api/assets.c PROPERTY COMPILE_OPTIONS --embed-dir=${generated})
 
 foreach(name r regfast health reflection)
     # protobuf-c cuts a string at a NUL, and a key may have one. Bytes are the same on the wire, so
@@ -44,7 +33,6 @@ foreach(name r regfast health reflection)
         COMMAND ${PROTOC} -I${CMAKE_CURRENT_SOURCE_DIR}/api/grpc
                 --descriptor_set_out=${generated}/${name}.set ${name}.proto)
     target_sources(rf_generated PRIVATE ${generated}/${name}.pb-c.c)
-    rf_embed(rf_${name}_descriptors ${generated}/${name}.set)
 endforeach()
 
 # HTTP requests and health checks, which the command line also makes.

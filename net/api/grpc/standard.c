@@ -8,6 +8,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/countof.h"
+#include "net/api/assets.h"
 #include "net/base/scan.h"
 #include "net/rpc/wait.h"
 #include "net/service/lookup.h"
@@ -16,9 +17,6 @@
 
 /* Poll interval of Health.Watch. A registry takes a second or more to leave. */
 constexpr int HEALTH_POLL_MS = 500;
-
-/* Embedded by the build. */
-extern const struct rf_slice rf_r_descriptors, rf_regfast_descriptors, rf_health_descriptors;
 
 static const struct file {
     const char *name;

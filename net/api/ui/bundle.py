@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """bundle.py DIR - puts the style and the script into the page, and writes DIR/ui.html.
 
-DIR/ui_policy.c gets the Content-Security-Policy, which allows these two by their hashes.
+DIR/ui_policy.txt gets the Content-Security-Policy, which allows these two by their hashes.
 """
 
 import base64
@@ -25,4 +25,4 @@ policy = (
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 )
 Path(sys.argv[1], "ui.html").write_text(page, encoding="utf-8")
-Path(sys.argv[1], "ui_policy.c").write_text(f'const char rf_ui_policy[] = "{policy}";\n', encoding="utf-8")
+Path(sys.argv[1], "ui_policy.txt").write_text(policy, encoding="utf-8")

@@ -5,16 +5,13 @@
 #include <stdio.h>
 
 #include "core/base/clock.h"
+#include "net/api/assets.h"
 #include "net/api/find.h"
 #include "net/service/authorize.h"
 #include "net/service/status.h"
 #include "net/service/work.h"
 
 constexpr int SAMPLES_COUNT = 180; /* as many marks as a phone can show around a ring */
-
-/* Made by bundle.py. */
-extern const struct rf_slice rf_ui_file;
-extern const char rf_ui_policy[];
 
 /* Another thread may have read the clock after this worker. */
 static uint64_t age_ms(const struct rf_request *request, uint64_t at_ns)

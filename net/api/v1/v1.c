@@ -7,14 +7,13 @@
 #include "core/balance/load.h"
 #include "core/base/clock.h"
 #include "core/value/meta.h"
+#include "net/api/assets.h"
 #include "net/api/find.h"
 #include "net/base/scan.h"
 #include "net/rpc/wait.h"
 #include "net/service/member_list.h"
 #include "net/service/without.h"
 #include "net/service/work.h"
-
-extern const struct rf_slice rf_openapi; /* embedded by the build */
 
 /* Leaves the object open. */
 static void begin_owner(struct rf_writer *out, const struct rf_member *member)
