@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "bench/load/workload.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <math.h>
 #include <stdio.h>
@@ -12,6 +11,7 @@
 #include "core/base/assert.h"
 #include "core/base/random.h"
 #include "core/encoding/bytes.h"
+#include "core/encoding/percent.h"
 #include "core/wire/wire.h"
 
 constexpr int ESCAPED_SIZE = 3 * RF_NAME_SIZE_MAX + 1;
@@ -120,12 +120,7 @@ static size_t encode_text(uint8_t *out, size_t out_size, const char *before, uin
 /* Percent-encodes a name. Returns `escaped`. */
 static const char *escape(const char *name, char escaped[ESCAPED_SIZE])
 {
-    size_t size = 0;
-    escaped[0] = '\0';
-    for (const uint8_t *at = (const uint8_t *)name; *at != '\0'; at++) {
-        const bool is_plain = isalnum(*at) || *at == '-' || *at == '_';
-        size += (size_t)snprintf(escaped + size, 4, is_plain ? "%c" : "%%%02X", *at);
-    }
+    rf_percent_encode(escaped, rf_slice_text(name), "-_");
     return escaped;
 }
 

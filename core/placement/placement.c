@@ -21,6 +21,7 @@
 #include "core/base/text.h"
 #include "core/encoding/address.h"
 #include "core/encoding/crc32.h"
+#include "core/encoding/digits.h"
 #include "core/placement/hashes.h"
 #include "core/placement/v2.h"
 #include "core/value/member.h"
@@ -36,24 +37,11 @@ static void points_v2(const char *id, uint32_t first, size_t count, uint64_t *re
     }
 }
 
-/* The digits of `number`, most significant first, without leading zeros; returns their count. */
-static size_t format_decimal(uint32_t number, char ret_digits[10])
-{
-    size_t digits_count = 1;
-    for (uint32_t rest = number; rest >= 10; rest /= 10) {
-        digits_count++;
-    }
-    for (size_t i = digits_count; i-- > 0; number /= 10) {
-        ret_digits[i] = (char)('0' + number % 10);
-    }
-    return digits_count;
-}
-
 /* A position is the complement of the crc. */
 static uint64_t point_crc32(const char *id, size_t id_size, uint32_t number)
 {
-    char digits[10];
-    const uint32_t crc = rf_crc32(digits, format_decimal(number, digits));
+    char digits[RF_DECIMAL_SIZE];
+    const uint32_t crc = rf_crc32(digits, (size_t)(rf_decimal(digits, number) - digits));
     return (uint64_t)~rf_crc32_append(crc, id, id_size) << 32;
 }
 
@@ -232,7 +220,7 @@ static void label_init_memcached(struct label *label, const char *text)
 /* Appends the number, and returns the label's total size. */
 static size_t label_number(struct label *label, size_t number)
 {
-    return label->stem_size + format_decimal((uint32_t)number, label->text + label->stem_size);
+    return (size_t)(rf_decimal(label->text + label->stem_size, (uint32_t)number) - label->text);
 }
 
 static void points_ketama(const char *text, uint32_t first, size_t count, uint64_t *ret_points)

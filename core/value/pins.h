@@ -12,6 +12,8 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "core/encoding/digits.h"
+
 constexpr int RF_PINS_MAX = 1000; /* in a group */
 constexpr int RF_PIN_DIGITS = 16;
 constexpr int RF_PINS_TEXT_SIZE = RF_PINS_MAX * RF_PIN_DIGITS + 1;
@@ -47,10 +49,6 @@ static inline bool rf_pins_contain(const char *pins, uint64_t position)
 /* Writes the position with this index, and ends the string after it. Returns `pins`. */
 static inline char *rf_pins_set_last(char *pins, size_t index, uint64_t position)
 {
-    char *at = pins + index * RF_PIN_DIGITS;
-    for (size_t i = 0; i < RF_PIN_DIGITS; i++) {
-        at[i] = "0123456789abcdef"[position >> (60 - 4 * i) & 15];
-    }
-    at[RF_PIN_DIGITS] = '\0';
+    rf_hex(pins + index * RF_PIN_DIGITS, position, RF_PIN_DIGITS);
     return pins;
 }

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/encoding/digits.h"
 #include "core/security/openssl.h"
 #include "gossip/envelope/keyring_private.h"
 
@@ -188,9 +189,7 @@ const char *rf_key_fingerprint(struct rf_slice key, char text[RF_KEY_FINGERPRINT
     if (has_openssl) {
         (void)SHA256(key.data, key.size, digest); /* without memory, the result matches no key */
     }
-    for (size_t i = 0; i < RF_KEY_FINGERPRINT_SIZE / 2; i++) {
-        snprintf(text + 2 * i, 3, "%02x", digest[i]);
-    }
+    rf_hex_bytes(text, digest, RF_KEY_FINGERPRINT_SIZE / 2);
     return text;
 }
 

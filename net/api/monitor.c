@@ -10,6 +10,7 @@
 #include "core/base/clock.h"
 #include "core/base/countof.h"
 #include "core/base/text.h"
+#include "core/encoding/digits.h"
 #include "core/value/meta.h"
 #include "net/api/find.h"
 #include "net/rpc/wait.h"

@@ -115,16 +115,3 @@ void rf_write_comma(struct rf_writer *writer)
         rf_write(writer, ",");
     }
 }
-
-char *rf_decimal(char *text, uint64_t number)
-{
-    char *end = text + 1;
-    for (uint64_t rest = number; rest >= 10; rest /= 10) {
-        end++;
-    }
-    *end = '\0';
-    for (char *at = end; at > text; number /= 10) {
-        *--at = (char)('0' + number % 10);
-    }
-    return end;
-}

@@ -89,8 +89,3 @@ void rf_write_json(struct rf_writer *writer, const char *before, const char *tex
 
 /* Call it before each item of a JSON array: a comma, unless the array has just begun. */
 void rf_write_comma(struct rf_writer *writer);
-
-constexpr int RF_DECIMAL_SIZE = 21;
-
-/* Writes a number and a NUL, several times faster than snprintf. Returns a pointer to the NUL. */
-char *rf_decimal(char *text, uint64_t number);

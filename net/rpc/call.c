@@ -10,6 +10,7 @@
 #include "core/base/clock.h"
 #include "core/base/countof.h"
 #include "core/encoding/bytes.h"
+#include "core/encoding/digits.h"
 #include "net/base/scan.h"
 #include "net/service/work.h"
 

@@ -13,6 +13,7 @@
  */
 #pragma once
 
+#include "core/encoding/digits.h"
 #include "core/security/tokens.h"
 #include "net/base/writer.h"
 #include "net/service/code.h"

@@ -3,14 +3,12 @@
 
 #include <ctype.h>
 
+#include "core/encoding/digits.h"
 #include "net/base/scan.h"
 
 const char *rf_version_format(struct rf_version version, char text[RF_VERSION_TEXT_SIZE])
 {
-    for (int i = 0; i < 16; i++) {
-        text[i] = "0123456789abcdef"[version.instance >> (60 - 4 * i) & 0xf];
-    }
-    text[16] = '-';
+    *rf_hex(text, version.instance, 16) = '-';
     (void)rf_decimal(text + 17, version.number);
     return text;
 }

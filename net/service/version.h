@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include "core/encoding/digits.h"
 #include "net/base/writer.h"
 
 constexpr int RF_VERSION_TEXT_SIZE = 16 + 1 + RF_DECIMAL_SIZE;

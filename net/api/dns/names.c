@@ -6,6 +6,7 @@
 
 #include "core/base/search.h"
 #include "core/encoding/bytes.h"
+#include "core/encoding/digits.h"
 #include "net/base/writer.h"
 #include "net/service/authorize.h"
 
@@ -69,17 +70,6 @@ static bool parse_address(char *label, struct rf_address *address)
     return parse_ip(label, address);
 }
 
-/* Writes a number without leading zeros, and returns the end. */
-static char *write_hexadecimal(char *text, uint16_t number)
-{
-    for (int shift = 12; shift >= 0; shift -= 4) {
-        if (number >> shift != 0 || shift == 0) {
-            *text++ = "0123456789abcdef"[(number >> shift) & 0xf];
-        }
-    }
-    return text;
-}
-
 /* The port is in the name because HAProxy gives an address to only one server of each name. */
 static size_t encode_address(const struct rf_address *address, uint8_t out[RF_DNS_NAME_SIZE_MAX])
 {
@@ -93,7 +83,8 @@ static size_t encode_address(const struct rf_address *address, uint8_t out[RF_DN
         }
     } else {
         for (size_t i = 0; i < address->ip_size; i += 2) {
-            end = write_hexadecimal(end, rf_load_be16(address->ip + i));
+            const uint16_t number = rf_load_be16(address->ip + i);
+            end = rf_hex(end, number, 1U + (number > 0xf) + (number > 0xff) + (number > 0xfff));
             *end++ = '-';
         }
     }

@@ -6,31 +6,18 @@
 
 #include "core/base/random.h"
 #include "core/encoding/address.h"
+#include "core/encoding/digits.h"
+#include "core/encoding/percent.h"
 #include "net/api/find.h"
 #include "net/api/v1/forwarded.h"
 #include "net/base/scan.h"
 #include "net/service/member_list.h"
 
 constexpr int ESCAPED_NAME_SIZE = 3 * RF_NAME_SIZE_MAX + 1;
+constexpr char UNRESERVED[] = "-._~"; /* of RFC 3986, besides letters and digits */
 constexpr int HEADER_NAME_SIZE_MAX = 255;
 /* Traefik reads the reply as YAML, which limits a key's size */
 constexpr int TRAEFIK_NAME_SIZE_MAX = 200;
-
-/* Percent-encodes all but the unreserved characters of RFC 3986. Returns a pointer to the NUL. */
-static char *escape(const char *name, char *out)
-{
-    for (const unsigned char *c = (const unsigned char *)name; *c != '\0'; c++) {
-        if (((*c | 0x20) >= 'a' && (*c | 0x20) <= 'z') || strchr("-0123456789._~", *c) != nullptr) {
-            *out++ = (char)*c;
-        } else {
-            *out++ = '%';
-            *out++ = "0123456789ABCDEF"[*c >> 4];
-            *out++ = "0123456789ABCDEF"[*c & 15];
-        }
-    }
-    *out = '\0';
-    return out;
-}
 
 /* A member that gossips may have any text as its address. Proxies get only HOST:PORT, which needs
  * no escaping in a header, a URL or a rule. */
@@ -254,11 +241,11 @@ static void reply_route(struct rf_rpc *call, const struct rf_group *group,
     if (!is_routable(next)) {
         next = owner;
     }
-    char *slash = escape(group->name, headers->member);
+    char *slash = rf_percent_encode(headers->member, rf_slice_text(group->name), UNRESERVED);
     *slash = '/';
-    (void)escape(owner->id, slash + 1);
-    (void)escape(owner->id, headers->id);
-    (void)escape(next->id, headers->next_id);
+    (void)rf_percent_encode(slash + 1, rf_slice_text(owner->id), UNRESERVED);
+    (void)rf_percent_encode(headers->id, rf_slice_text(owner->id), UNRESERVED);
+    (void)rf_percent_encode(headers->next_id, rf_slice_text(next->id), UNRESERVED);
     memcpy(headers->addr, owner->addr, strlen(owner->addr) + 1);
     memcpy(headers->next, next->addr, strlen(next->addr) + 1);
     rf_rpc_set_reply_header(call, "Regfast-Id", headers->id);
@@ -267,7 +254,7 @@ static void reply_route(struct rf_rpc *call, const struct rf_group *group,
     rf_rpc_set_reply_header(call, "Regfast-Next-Id", headers->next_id);
     rf_rpc_set_reply_header(call, "Regfast-Member", headers->member);
     if (choice != nullptr) {
-        (void)escape(choice->zone, headers->zone);
+        (void)rf_percent_encode(headers->zone, rf_slice_text(choice->zone), UNRESERVED);
         rf_rpc_set_reply_header(call, "Regfast-Zone", headers->zone);
         rf_rpc_set_reply_header(call, "Regfast-Is-Owner", choice->is_owner ? "true" : "false");
     }
@@ -369,9 +356,10 @@ static void write_entries(struct section *section, const struct rf_group *group)
             continue;
         }
         char name[2 * ESCAPED_NAME_SIZE];
-        char *end = escape(group->name, name);
+        char *end = rf_percent_encode(name, rf_slice_text(group->name), UNRESERVED);
         *end++ = ':';
-        if (escape(member->id, end) - name > TRAEFIK_NAME_SIZE_MAX) {
+        if (rf_percent_encode(end, rf_slice_text(member->id), UNRESERVED) - name >
+            TRAEFIK_NAME_SIZE_MAX) {
             snprintf(name + TRAEFIK_NAME_SIZE_MAX, RF_DECIMAL_SIZE + 1, "+%zu", section->count);
         }
         rf_write_format(section->out, "%s\"%s\":", section->count++ == 0 ? section->head : ",",

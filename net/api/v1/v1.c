@@ -6,6 +6,7 @@
 
 #include "core/balance/load.h"
 #include "core/base/clock.h"
+#include "core/encoding/digits.h"
 #include "core/value/meta.h"
 #include "net/api/assets.h"
 #include "net/api/find.h"

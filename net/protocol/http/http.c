@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "core/base/assert.h"
+#include "core/encoding/digits.h"
 #include "net/api/api.h"
 #include "net/base/scan.h"
 #include "net/rpc/access.h"

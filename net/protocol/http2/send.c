@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "core/base/assert.h"
+#include "core/encoding/digits.h"
 #include "net/api/api.h"
 
 struct headers {

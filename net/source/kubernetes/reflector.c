@@ -9,6 +9,7 @@
 #include "core/base/backoff.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
+#include "core/encoding/percent.h"
 #include "net/source/kubernetes/groups.h"
 
 constexpr int WATCH_S = 30;                           /* after which the server ends a watch */
@@ -386,11 +387,7 @@ static int read_continue(struct channel *channel, const json_t *page, struct rf_
         return rf_error_set(err, RF_ELIMIT, "the list exceeds %d pages: label fewer Services",
                             PAGES_MAX);
     }
-    channel->next_page[0] = '\0';
-    for (size_t i = 0; i < size; i++) {
-        snprintf(&channel->next_page[3 * i], sizeof("%00"), "%%%02X",
-                 (unsigned char)json_string_value(token)[i]);
-    }
+    rf_percent_encode(channel->next_page, rf_slice(json_string_value(token), size), "");
     return 0;
 }
 

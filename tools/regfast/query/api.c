@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/regfast/query/api.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -12,6 +11,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/scope.h"
+#include "core/encoding/percent.h"
 #include "net/outbound/http.h"
 
 constexpr int RETRY_MS = 10;
@@ -23,10 +23,7 @@ int rf_cli_escape(const char *what, const char *name, char ret_text[CLI_ESCAPED_
         return rf_cli_fail(-EINVAL, "%s has %zu bytes, allowed 1..%d", what, size,
                            RF_NAME_SIZE_MAX);
     }
-    for (; *name != '\0'; name++) {
-        const unsigned char byte = (unsigned char)*name;
-        ret_text += sprintf(ret_text, isalnum(byte) || byte == '-' ? "%c" : "%%%02X", byte);
-    }
+    rf_percent_encode(ret_text, rf_slice(name, size), "-");
     return CLI_OK;
 }
 

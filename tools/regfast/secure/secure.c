@@ -14,6 +14,7 @@
 #include "core/base/scope.h"
 #include "core/base/text.h"
 #include "core/encoding/base64.h"
+#include "core/encoding/digits.h"
 #include "core/os/text_file.h"
 #include "core/security/tokens.h"
 #include "tools/regfast/print/sentence.h"
@@ -287,10 +288,9 @@ static int print_hash(FILE *line, const char *token, struct rf_error *err)
     if (!is_hashed) {
         return rf_error_set(err, -ENOMEM, "out of memory");
     }
-    fputs(" sha256:", line);
-    for (size_t i = 0; i < sizeof(hash); i++) {
-        fprintf(line, "%02x", hash[i]);
-    }
+    char digits[2 * sizeof(hash) + 1];
+    rf_hex_bytes(digits, hash, sizeof(hash));
+    fprintf(line, " sha256:%s", digits);
     return 0;
 }
 

@@ -30,7 +30,7 @@ static void test_a_list_applies_when_it_is_complete(void **)
     assert_false(status().has_listed);
     pass_ms(100);
     answer(DATA, PAGE(7, "", SLICE("t", 3, POD("b"))));
-    assert_has(rig.request.path, "&limit=32&continue=%61%26");
+    assert_has(rig.request.path, "&limit=32&continue=a%26");
     assert_int_equal(rig.puts_count, 1);
     assert_string_equal(rig.web, "a b");
     assert_int_equal(status().confirmed_ns, began_ns);
