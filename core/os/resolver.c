@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "core/base/assert.h"
@@ -52,9 +53,8 @@ static bool parse_literal(const struct rf_host_port *host_port, struct rf_addres
 
 static void wake(int event_fd)
 {
-    uint64_t one = 1;
     if (event_fd >= 0) {
-        (void)!write(event_fd, &one, sizeof(one)); /* fails only if already readable */
+        (void)eventfd_write(event_fd, 1); /* fails only if already readable */
     }
 }
 

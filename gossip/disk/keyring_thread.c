@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "core/base/assert.h"
@@ -43,8 +44,7 @@ static uint64_t work(struct rf_disk_thread *disk, bool)
     }
     atomic_store_explicit(&thread->state, JOB_DONE, memory_order_release);
     if (rf_disk_thread_lock_owner(&thread->thread)) {
-        uint64_t one = 1;
-        (void)!write(thread->wake_fd, &one, sizeof(one)); /* fails only if already readable */
+        (void)eventfd_write(thread->wake_fd, 1); /* fails only if already readable */
         rf_disk_thread_unlock_owner(&thread->thread);
     }
     return UINT64_MAX;

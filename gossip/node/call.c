@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -64,8 +65,7 @@ static void call_unref(struct rf_call *call)
 
 void rf_driver_wake(const struct rf_gossip *gossip)
 {
-    uint64_t one = 1;
-    (void)!write(gossip->wake_fd, &one, sizeof(one)); /* fails only if already readable */
+    (void)eventfd_write(gossip->wake_fd, 1); /* fails only if already readable */
 }
 
 /* Timed, because other callers may keep taking the mutex while the gossip thread hangs. Uses the

@@ -72,8 +72,7 @@ void rf_events_announce(struct rf_events *events)
 {
     if (events->needs_wakeup) {
         events->needs_wakeup = false;
-        uint64_t one = 1;
-        (void)!write(events->event_fd, &one, sizeof(one)); /* fails only if already readable */
+        (void)eventfd_write(events->event_fd, 1); /* fails only if already readable */
     }
 }
 
@@ -103,7 +102,7 @@ struct rf_gossip_event *rf_events_take(struct rf_events *events, bool *ret_wake)
     if (event == nullptr) {
         /* Clear the descriptor, then check again for an event that arrived in between. */
         uint64_t count;
-        (void)!read(events->event_fd, &count, sizeof(count)); /* fails only if already clear */
+        (void)eventfd_read(events->event_fd, &count); /* fails only if already clear */
         event = take(events, ret_wake);
     }
     return event;

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -583,8 +584,7 @@ static void event_handle(struct rf_gossip *gossip, const struct epoll_event *eve
 {
     if (event->data.u64 == KEY_WAKE) {
         uint64_t count;
-        (void)!read(gossip->wake_fd, &count,
-                    sizeof(count)); /* the main loop checks for work anyway */
+        (void)eventfd_read(gossip->wake_fd, &count); /* the main loop checks for work anyway */
         return;
     }
     if (!gossip->is_open) {
