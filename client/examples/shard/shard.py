@@ -114,7 +114,10 @@ class Worker:
         self.watch, self.id = watch, name
         self.listener = socket.create_server((host, 0))
         self.addr = f"{host}:{self.listener.getsockname()[1]}"
-        self.store = redis.from_url(f"redis://{store}", socket_timeout=TIMEOUT_S, redis_connect_func=check_settings)
+        # check_settings reads the replies of protocol 2.
+        self.store = redis.from_url(
+            f"redis://{store}", protocol=2, socket_timeout=TIMEOUT_S, redis_connect_func=check_settings
+        )
         self.copies = [Copy() for _ in range(COPIES)]
 
     def call_store(self, function, keys, *arguments):
