@@ -61,7 +61,7 @@ enum rf_ring_priority {
     RF_RING_PRIORITIES_COUNT,
 };
 
-static_assert((int)RF_RING_PRIORITIES_COUNT == RF_RING_JOBS_MAX, "each priority has one job");
+static_assert(RF_RING_PRIORITIES_COUNT == RF_RING_JOBS_MAX, "each priority has one job");
 
 /* How many members or groups have each waiting time (rf_freshness_wait_s). */
 struct rf_wait_counts {

@@ -15,23 +15,23 @@ constexpr int CONNECT_TIMEOUT_MS_DEFAULT = 1000;
 constexpr int CALL_TIMEOUT_MS_DEFAULT = 3000;
 constexpr int HEARTBEAT_MS_DEFAULT = 2000;
 
-static_assert((int)REGFAST_EMALFORMED == (int)RF_EMALFORMED, "public codes are the internal ones");
-static_assert((int)REGFAST_EVERSION == (int)RF_EVERSION, "must match the internal value");
-static_assert((int)REGFAST_ELIMIT == (int)RF_ELIMIT, "must match the internal value");
-static_assert((int)REGFAST_ENOTFOUND == (int)RF_ENOTFOUND, "must match the internal value");
-static_assert((int)REGFAST_EUNAVAILABLE == (int)RF_EUNAVAILABLE, "must match the internal value");
-static_assert((int)REGFAST_EUNSUPPORTED == (int)RF_EUNSUPPORTED, "must match the internal value");
-static_assert((int)REGFAST_EUNAUTHENTICATED == (int)RF_EAUTH, "must match the internal value");
-static_assert((int)REGFAST_EDENIED == (int)RF_EDENIED, "must match the internal value");
-static_assert((int)REGFAST_ETLS == (int)RF_ETLS, "must match the internal value");
-static_assert((int)REGFAST_ERROR_SIZE == (int)RF_ERROR_TEXT_SIZE, "an errbuf holds any text");
-static_assert((int)REGFAST_NAME_SIZE == (int)RF_NAME_SIZE_MAX + 1, "an owner holds any name");
-static_assert((int)REGFAST_OWNERS_MAX == (int)RF_WIRE_OWNERS_MAX, "must match the internal value");
-static_assert((int)REGFAST_KEY_SIZE_MAX ==
+static_assert(REGFAST_EMALFORMED == RF_EMALFORMED, "public codes are the internal ones");
+static_assert(REGFAST_EVERSION == RF_EVERSION, "must match the internal value");
+static_assert(REGFAST_ELIMIT == RF_ELIMIT, "must match the internal value");
+static_assert(REGFAST_ENOTFOUND == RF_ENOTFOUND, "must match the internal value");
+static_assert(REGFAST_EUNAVAILABLE == RF_EUNAVAILABLE, "must match the internal value");
+static_assert(REGFAST_EUNSUPPORTED == RF_EUNSUPPORTED, "must match the internal value");
+static_assert(REGFAST_EUNAUTHENTICATED == RF_EAUTH, "must match the internal value");
+static_assert(REGFAST_EDENIED == RF_EDENIED, "must match the internal value");
+static_assert(REGFAST_ETLS == RF_ETLS, "must match the internal value");
+static_assert(REGFAST_ERROR_SIZE == RF_ERROR_TEXT_SIZE, "an errbuf holds any text");
+static_assert(REGFAST_NAME_SIZE == RF_NAME_SIZE_MAX + 1, "an owner holds any name");
+static_assert(REGFAST_OWNERS_MAX == RF_WIRE_OWNERS_MAX, "must match the internal value");
+static_assert(REGFAST_KEY_SIZE_MAX ==
                   RF_WIRE_REQUEST_SIZE_MAX - RF_WIRE_HEADER_SIZE - 1 - RF_NAME_SIZE_MAX - 2 - 2,
               "a key of the largest size fits MATCH_MANY with the longest group name");
 
-static_assert((int)REGFAST_MEMBER_DRAINING == (int)RF_MEMBER_DRAINING,
+static_assert(REGFAST_MEMBER_DRAINING == (int)RF_MEMBER_DRAINING,
               "the states are the internal ones");
 
 const char *regfast_version(void)

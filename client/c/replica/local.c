@@ -70,7 +70,7 @@ static int code_of(const struct rf_view *view)
 {
     return view == &inherited_view         ? REGFAST_EFORKED
            : view->kind == RF_VIEW_UNKNOWN ? REGFAST_ENOTREADY
-           : view->kind == RF_VIEW_EMPTY   ? (int)REGFAST_ENOTFOUND
+           : view->kind == RF_VIEW_EMPTY   ? REGFAST_ENOTFOUND
                                            : 0;
 }
 

@@ -308,7 +308,7 @@ __attribute__((always_inline)) static inline int decode_lookup(struct lookup_req
     request->owners_count = owners.count;
     *ret_group = owners.group;
     ret_lookup->key = owners.key;
-    ret_lookup->slots_count = is_simple ? (uint16_t)owners.count : 0;
+    ret_lookup->slots_count = is_simple ? owners.count : 0;
     return code;
 }
 
