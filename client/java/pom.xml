@@ -243,7 +243,7 @@
               <compilerArgs combine.children="append">
                 <arg>-XDcompilePolicy=simple</arg>
                 <arg>--should-stop=ifError=FLOW</arg>
-                <arg>-Xplugin:ErrorProne -XepExcludedPaths:.*/target/.*</arg>
+                <arg>-Xplugin:ErrorProne -XepExcludedPaths:.*/target/.*|.*/examples/clients/.*/Calls.java</arg>
               </compilerArgs>
               <annotationProcessorPaths combine.children="append">
                 <path>
