@@ -116,6 +116,7 @@ use_toolchain()
 Put these or later versions first into the PATH, or install micromamba, with which this script fetches them from conda-forge:
 https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html"
     install_packages 'ca-certificates file /etc/ssl/certs ca-certificates ca-certificates'
+    install -D -m 644 /dev/null "$toolchain_dir/.regfast-toolchain" # the mark for install-toolchain
     mkdir -p "$toolchain_dir/bin"
     for part in "${missing[@]}"; do
         say "installing ${toolchain_names[$part]} from conda-forge into ${toolchain_dir#"$PWD"/}"

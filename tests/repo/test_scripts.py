@@ -134,6 +134,20 @@ def test_a_failed_download_shows_the_error_of_micromamba(tmp_path):
     assert "no route to host" in output and "could not install CMake 4.4" in output
 
 
+def test_the_toolchain_replaces_only_its_own_files(tmp_path):
+    for program in "python3", "micromamba":
+        (tmp_path / program).write_text("#!/bin/sh\nexit 1\n")
+        (tmp_path / program).chmod(0o755)
+    (tmp_path / "home/python").mkdir(parents=True)
+
+    def install(directory):
+        return shell(f"PATH={tmp_path}:$PATH {TOP}/tools/install-toolchain {tmp_path / directory}", 2)
+
+    assert "name a new or empty directory" in install("home") and (tmp_path / "home/python").exists()
+    for _ in range(2):  # A failed download can be repeated.
+        assert "could not install Python 3.15" in install("new")
+
+
 def test_a_preset_keeps_its_variables_when_the_compiler_changes(tmp_path):
     (tmp_path / "CMakeLists.txt").write_text("cmake_minimum_required(VERSION 4.4)\nproject(p C)\n")
     shutil.copy(TOP / "CMakePresets.json", tmp_path)
