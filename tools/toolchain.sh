@@ -52,7 +52,7 @@ fetch_gcc()
     # Its RPATH would make each program load conda's zlib. Only the sanitizers need one, to find their own runtime.
     runtime=$(dirname "$("$prefix-gcc" -print-file-name=specs)")
     ln -sf -t "$runtime" "$directory"/lib/lib*san.so.? &&
-        sed -i "s|%{!static:-rpath [^}]*}|%{fsanitize=*:-rpath $runtime}|" "$runtime/specs" || return
+        sed -i "s|%{!static:-rpath [^}]*}|%{fsanitize=*:-rpath ${runtime// /\\\\ }}|" "$runtime/specs" || return
     for program in gcc-ar gcc-nm gcc-ranlib gcov; do
         ln -sf "$prefix-$program" "$toolchain_dir/bin/$program" || return
     done
