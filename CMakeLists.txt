@@ -11,12 +11,12 @@ if(NOT CMAKE_SYSTEM_NAME STREQUAL Linux)
     message(FATAL_ERROR "regfast needs Linux, but this is ${CMAKE_SYSTEM_NAME}. "
                         "docs/install.md shows how to run it in containers.")
 endif()
-rf_require_compiler()
 try_compile(has_glibc SOURCE_FROM_CONTENT glibc.c "#include <features.h>\nint main(void) { return !__GLIBC__; }\n" NO_CACHE)
 if(NOT has_glibc)
     message(FATAL_ERROR "regfast needs glibc, but ${CMAKE_C_COMPILER} does not use it. "
                         "docs/install.md lists what works on Alpine and other systems with musl.")
 endif()
+rf_require_compiler() # after that check, because a newer compiler is no remedy for musl
 set(RF_SANITIZE "" CACHE STRING "Sanitizers, as -fsanitize= takes them: address,undefined or thread")
 option(RF_FUZZ "Build the libFuzzer programs (clang only)" OFF)
 option(RF_STATIC "Link registry and regfast statically; tools/release prepares the libraries" OFF)

@@ -5,7 +5,7 @@ function(rf_require_version name version minimum)
     if(version VERSION_LESS minimum)
         message(FATAL_ERROR
             "regfast needs GCC 16 or Clang 22, CMake 4.4 and Python 3.15, but found ${name} ${version}. "
-            "Put them into the PATH, and configure a new build directory. "
+            "Put them into the PATH, set CC if that compiler is not your cc, and configure a new build directory. "
             "tools/install-toolchain fetches all three from conda-forge; see docs/install.md.")
     endif()
 endfunction()
