@@ -12,8 +12,8 @@
 
 #include "core/base/slice.h"
 
-/* For the enumerations in a member, of which a registry holds very many. */
-
+/* How a field is stored in its struct. An enumeration takes only one byte, because a registry holds
+ * very many members. */
 enum rf_field_type {
     RF_FIELD_TEXT, /* const char *: 1..rf_field_size_max bytes, or NULL */
     RF_FIELD_META, /* const char *: see meta.h */
@@ -22,7 +22,7 @@ enum rf_field_type {
     RF_FIELD_U32,
     RF_FIELD_U64,
     RF_FIELD_TIME, /* uint64_t: Unix time in milliseconds. The field's name ends with "_ms". */
-    RF_FIELD_ENUM, /* an RF_ONE_BYTE enumeration from 0 to `max` */
+    RF_FIELD_ENUM, /* an enumeration of type uint8_t, from 0 to `max` */
 };
 
 struct rf_field {

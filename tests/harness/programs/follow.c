@@ -67,11 +67,7 @@ int main(int argc, char **argv)
     }
     for (int i = 0; i < count; i++) {
         check(regfast_watch_wait(watches[i], 0, WAIT_MS, NULL, 0));
-#if __has_include(<regfast/local.h>)
         check(regfast_reader_new(watches[i], &reader, NULL, 0));
-#else /* a baseline from before the header was split */
-        check(regfast_reader_new(watches[i], &reader));
-#endif
         lookup_ns(reader, 1);
     }
     const double first_ms = (clock_ns(CLOCK_MONOTONIC) - start_ns) / 1e6;
