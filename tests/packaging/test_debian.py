@@ -18,6 +18,7 @@ pytestmark = pytest.mark.packages
 
 COMPILER = "tcc libc6-dev pkgconf"
 APT = "apt-get -y --no-install-recommends"
+LOOKUPS = "REGFAST_LIBRARY=libregfast.so.0.8 python/bin/python3 lookups.py"  # with the packaged library
 # All paths and accounts. apt, dpkg and the journal may keep their own records.
 STATE = """find / -xdev -regextype egrep -regex '/srv|/var/(log|cache|lib/apt)|/var/lib/dpkg/[a-z]*-old' -prune -o -print
 cat /etc/passwd /etc/group"""
@@ -116,6 +117,15 @@ def sh(cluster, sandbox, root):
     assert boot.wait(180) == 0
 
 
+@pytest.fixture
+def wheel(root, packages):
+    """Debian's Python is too old for the library, so /srv/python has another one, with the wheel."""
+    need("micromamba")
+    run("micromamba", "create", "-y", "-p", root / "srv/python", "-c", "conda-forge", "python=3.15", timeout=1200)
+    pip = root / "srv/python/bin/python3", "-m", "pip"
+    run(*pip, "install", "--no-index", *packages(f"*_{platform.machine()}.whl"), env={"PYTHONPATH": None}, timeout=600)
+
+
 def background(sh, command):
     return int(sh(f"{command} &>>background.log & echo $!"))
 
@@ -160,13 +170,15 @@ def safe_defaults(sh):
 def libraries(sh):
     program = re.search(r"(?s)```c\n(.*?)```", sh("cat /usr/share/doc/regfast/README.md"))[1]
     assert "web-1" in sh("cat >ask.c; tcc ask.c -o ask $(pkgconf --cflags --libs regfast); ./ask", input=program)
+    program = 'import regfast; print(regfast.Client("127.0.0.1").match("web", "alice").id)'
+    assert sh("python/bin/python3", input=program) == "web-1\n"
 
 
 def upgrade_under_load(sh):
     old_pid = main_pid(sh)
     sh("echo 'max-connections = 1234' >>/etc/regfast/registry.conf")
     until(lambda: sh("grep -l web-1 /var/lib/regfast/members.snapshot", code=None))
-    print(sh("python3 lookups.py sh -c 'apt -y install ./next/*.deb >&2'"))
+    print(sh(f"{LOOKUPS} sh -c 'apt -y install ./next/*.deb >&2'"))
     assert "+next" in sh("dpkg-query -W regfast-registry")
     assert main_pid(sh) != old_pid
     assert re.search("connections.*1234", sh("registry -print-config"))
@@ -200,13 +212,13 @@ def secure(sh):
     until(lambda: "10.0.0.11:80" in client("regfast match web alice", code=None))
     sh("regfast match web alice", code=5)
     until(lambda: sh("grep -l 10.0.0.11 /var/lib/regfast/registry.snapshot", code=None))
-    print(client("python3 lookups.py systemctl restart regfast"))
+    print(client(f"{LOOKUPS} systemctl restart regfast"))
 
     sh("regfast secure token cluster monitor monitor; regfast secure renew cluster -hosts 10.0.0.1,new.example")
     client("regfast info", "cluster/monitor", code=5)
     distribute("tokens")
     distribute("cert.pem")
-    print(client("python3 lookups.py systemctl reload regfast"))
+    print(client(f"{LOOKUPS} systemctl reload regfast"))
     until(lambda: "tokens_digest" in client("regfast info", "cluster/monitor", code=None))
     sh("curl -sS --cacert cluster/ca.pem --resolve new.example:9800:10.0.0.1 https://new.example:9800/livez")
 
@@ -259,7 +271,7 @@ def static_archive(sh):
 
 
 @pytest.mark.realtime  # a restart must end within the timeout of a lookup
-def test_from_install_to_purge(sh):
+def test_from_install_to_purge(sh, wheel):
     before = set(sh(STATE).splitlines())
     first_commands(sh)
     safe_defaults(sh)
