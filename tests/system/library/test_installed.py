@@ -90,7 +90,7 @@ def test_pkg_config(build, installed, tmp_path, static):
     compile_and_run("c", installed.cc, "-std=c99", HERE / "uses.c", HERE / "consumer/own_names.c")
     compile_and_run("cxx", installed.cxx, "-std=c++11", "-Wshadow", shutil.copy(HERE / "uses.c", tmp_path / "uses.cpp"))
     if not static:
-        assert re.search(r"NEEDED.*\[libregfast\.so\.0\]", run("readelf", "-d", tmp_path / "c").stdout)
+        assert re.search(r"NEEDED.*\[libregfast\.so\.0\.\d+\]", run("readelf", "-d", tmp_path / "c").stdout)
     elif not build.sanitizers:  # they need shared libraries
         compile_and_run("all_static", installed.cc, "-static", HERE / "uses.c")
 
